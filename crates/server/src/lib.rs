@@ -58,9 +58,6 @@ pub use tanda_runtime::{
 };
 pub use tls::{TlsFileError, TlsFileProblem, check_tls_files};
 
-// Names from earlier releases.
-pub use salvage as rescue;
-
 /// The results of inspecting and salvaging a data directory; see [`Inspection`].
 pub mod salvage {
     pub use tanda_engine::{AbsentQueue, record_kind};

@@ -90,8 +90,3 @@ pub use tanda_wire::amaquet::command::{
 };
 pub use tanda_wire::amaquet::json::{Json, JsonError, Number};
 pub use watch::{ConnectionState, ConnectionWatch};
-
-// Names from earlier releases.
-pub use core::parse_server_key as server_key_of;
-pub use error::Rejection as Refusal;
-pub use watch::{ConnectionState as Link, ConnectionWatch as LinkWatch};

@@ -99,6 +99,3 @@ pub use message::{Message, Published};
 pub use subscription::Subscription;
 pub use tanda_wire::firemq::{Properties, RawMap, ReplyCode, UrlError, Value};
 pub use topology::{Binding, DeclaredQueue, Exchange, ExchangeKind, Queue};
-
-// Names from earlier releases.
-pub use error::Rejection as Refusal;

@@ -18,7 +18,6 @@ mod networks;
 pub(crate) mod oauth;
 mod options;
 mod rabbitmq;
-mod released;
 mod setting;
 mod users;
 
@@ -44,6 +43,3 @@ pub use {
     load::{load_in_environment, load_with_rabbitmq},
     rabbitmq::{RabbitMqEnvironment, RabbitMqFiles},
 };
-
-// Names from earlier releases.
-pub use load::{ConfigError as Mistake, ConfigErrors as Mistakes};

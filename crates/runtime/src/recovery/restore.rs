@@ -40,9 +40,6 @@ pub enum RestoreFailure {
     /// The directory exists and is not empty.
     #[error("{0} exists and is not empty; move its contents away, or name another directory")]
     Exists(PathBuf),
-    /// Only releases up to 0.1.3 return this error.
-    #[error("{0} is a mount point")]
-    MountPoint(PathBuf),
     /// A restore by release 0.1.3 or earlier is in progress or was interrupted.
     #[error("{0} exists: another restore is running or was interrupted; if none runs, remove it")]
     LeftBehind(PathBuf),

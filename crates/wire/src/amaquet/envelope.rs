@@ -35,9 +35,6 @@ impl Failure {
     }
 }
 
-// The name from earlier releases.
-pub use Response as Answer;
-
 /// A parsed response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Response<'a> {

@@ -17,9 +17,6 @@ pub use number::Number;
 pub use read::{Array, Object};
 pub use write::{Writer, escape, escaped_len};
 
-// Names from earlier releases.
-pub use indexed::IndexedObject as NotedObject;
-
 /// The maximum nesting depth of arrays and objects.
 pub const DEPTH_MAX: usize = 128;
 /// The maximum nesting depth of incoming values. Responses add up to five levels and must stay
