@@ -562,7 +562,7 @@ def other_doors():
     call = amaquet.call
     # Fila -> Amaquet and back, over a queue that this door made.
     call("queue.create", queue="shared")
-    tanda("send", "shared", "plain", "--header", "h=v", "--fairness-key", "f")
+    tanda("send", "shared", "plain", "--header", "h=v", "--tenant", "f")
     popped = call("queue.pop", queue="shared", wait_ms=20_000)["messages"][0]
     assert popped["headers"]["h"] == "v" and popped["fairness_key"] == "f", popped
     assert base64.b64decode(popped["payload"]["data"]) == b"plain", popped
@@ -573,7 +573,7 @@ def other_doors():
     assert lines[0] == "t" and json.loads(lines[1]) == {"j": 1} and lines[2] == "b", lines
     # A key of pubsub is the topic exchange of that name.
     events = amaquet.subscribe("doors", "order.*")
-    tanda("exchange", "send", "doors", "hello", "--routing-key", "order.new", "--maybe")
+    tanda("exchange", "send", "doors", "hello", "--routing-key", "order.new", "--allow-unroutable")
     event = amaquet.event(events)
     assert event["channel"] == "order.new", event
     call("queue.create", queue="bound")

@@ -151,8 +151,8 @@ def test_lists_have_pages_and_names_are_any_text(clients: Clients, name: str) ->
     assert last == having(total=6, next_cursor=None)
     found = first["batches"] + last["batches"]
     assert [(it["fairness_key"], it["name"]) for it in found] == batches
-    broker.tanda("batch", "close", name, "ü/?%", "--fairness-key=a&b +")
-    for flag, count in [("--state=closed", 1), ("--fairness-key=", 3)]:
+    broker.tanda("batch", "close", name, "ü/?%", "--tenant=a&b +")
+    for flag, count in [("--state=closed", 1), ("--tenant=", 3)]:
         assert len(json.loads(broker.tanda("batch", "list", name, flag, "--json"))) == count
     for arguments in (["list", name], ["show", name, "\x1b[2J"], ["close", name, "\x1b[2J"]):
         assert "\\u{1b}[2J" in broker.tanda("batch", *arguments)
@@ -188,7 +188,7 @@ def test_the_command_line(clients: Clients, name: str) -> None:
     assert properties.headers == having(a="b")
     until(lambda: "(stored)" in batch("show"), "the batch knows that its final job is stored")
     assert "already finished" in batch("cancel", "--yes", status=1)
-    batch("close", "--fairness-key=other", "--allow-empty", "--then", final)
+    batch("close", "--tenant=other", "--allow-empty", "--then", final)
     assert final_counts(clients, final) == [0, 0, 0]
 
 
@@ -266,7 +266,7 @@ def test_a_waiting_final_job_is_listed_until_it_is_stored(start_broker: Start) -
         assert "[final_job_waiting]" in broker.tanda("queue", "explain", "q")
         assert "2 final jobs" in broker.tanda("tenant", "show", "acme")
         assert "dropped" in broker.tanda(
-            "batch", "cancel", "q", "unwanted", "--fairness-key=acme", "-y"
+            "batch", "cancel", "q", "unwanted", "--tenant=acme", "-y"
         )
         clients.create(final, {})
         clients.expect(final, "doc")
@@ -361,7 +361,7 @@ def test_permissions_and_the_audit_log(start_broker: Start) -> None:
         ("worker", "management", ["^$", "^$", "^q$"], "header show list cancel"),
         ("monitor", "monitoring", ["^$"] * 3, "header show list"),
     ]:
-        broker.tanda("user", "add", user, f"--tag={tag}", "--password=pw")
+        broker.tanda("user", "create", user, f"--tag={tag}", "--password=pw")
         broker.tanda("permission", "set", user, *permissions)
         assert allowed(user, "pw") == expected, user
     log = (broker.directory / "log").read_text()

@@ -101,7 +101,7 @@ def test_a_redriven_message_has_its_fairness_key_and_no_cause(clients, name, tar
     clients.send(name, "body", key="tenant")
     clients.fail(name)
     clients.wait_for_depth(target, 1)
-    clients.broker.tanda("redrive", target, "--fairness-key=tenant")
+    clients.broker.tanda("redrive", target, "--tenant=tenant")
     message = clients.pop(name)
     assert (message["fairness_key"], cause(message["headers"])) == ("tenant", {})
 

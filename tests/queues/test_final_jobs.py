@@ -9,7 +9,7 @@ from checks import having, until
 from clients import Clients
 from test_batches import DOC, Start, close, create, error, path
 
-TENANT = "--fairness-key=acme"
+TENANT = "--tenant=acme"
 
 
 def test_a_close_is_refused_if_its_final_job_would_be_lost(clients: Clients, name: str) -> None:

@@ -120,8 +120,8 @@ def test_events_and_audit_lines_have_both_values_and_no_script(clients: Clients,
     script = "function on_enqueue(msg) return {} end -- private"
     clients.update(name, {"max-attempts": 5, "on-enqueue": script})
     clients.update(name, {"max-attempts": 5})
-    broker.tanda("queue", "pause", name, "--fairness-key=acme")
-    broker.tanda("queue", "limit", name, "2", "--fairness-key=acme")
+    broker.tanda("queue", "pause", name, "--tenant=acme")
+    broker.tanda("queue", "limit", name, "2", "--tenant=acme")
     broker.tanda("queue", "purge", name, "--yes")
     clients.amqp.queue_purge(name)
     until(lambda: len(events(broker, f"queue={name}")) == 5, "all events are recorded")

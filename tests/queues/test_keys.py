@@ -46,7 +46,8 @@ def by_flags(clients, queue, settings):
     flags = []
     for name, value in settings.items():
         is_throttle = name == "throttles"
-        flags += [f"--{name}", f"{queue}=1/1h;key={value[0]['key']}" if is_throttle else value]
+        flag = "--tenant-header" if name == "fairness-key" else f"--{name}"
+        flags += [flag, f"{queue}=1/1h;key={value[0]['key']}" if is_throttle else value]
     clients.broker.tanda("queue", "create", queue, "--type=classic", *flags)
 
 
@@ -179,7 +180,7 @@ def test_an_import_keeps_the_meaning_of_the_fairness_key(start_broker, key, is_o
                 clients.http("POST", "definitions", export)
             export = clients.http("GET", "definitions")
             for queue in queues:
-                output = clients.broker.tanda("queue", "update", queue, "--fairness-key=tenant")
+                output = clients.broker.tanda("queue", "update", queue, "--tenant-header=tenant")
                 assert ("dedup-key has no effect" in output) == is_old, queue
                 for _ in range(2):
                     clients.publish(queue, "1", headers={"tenant": "1"})

@@ -178,7 +178,7 @@ def test_debounce_and_drop_largest_are_announced_and_explained(clients: Clients,
 
 
 def test_a_forgotten_key_can_be_sent_again(clients: Clients, name: str) -> None:
-    broker, keys = clients.broker, ["--idempotency-key=7", "--fairness-key=acme"]
+    broker, keys = clients.broker, ["--idempotency-key=7", "--tenant=acme"]
     broker.tanda("queue", "create", name, "--dedup-key=fairness-key,idempotency-key")
 
     def is_stored() -> bool:

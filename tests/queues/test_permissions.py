@@ -46,7 +46,7 @@ def secured(request: pytest.FixtureRequest, start_broker: Callable[..., FullBrok
     """The users `owner` and `other` have every permission, except on the queue `secret`."""
     broker = start_broker(AUTHENTICATION, f"--shards={request.param}")
     for user in ("owner", "other"):
-        broker.tanda("user", "add", user, "--tag=management", "--password=pw")
+        broker.tanda("user", "create", user, "--tag=management", "--password=pw")
         broker.tanda("permission", "set", user, *["^(?!secret)"] * 3)
     return broker
 

@@ -82,7 +82,7 @@ def test_wrong_input_changes_nothing_and_lists_have_pages(clients: Clients, name
     assert first == having(total=3, schedules=[having(name="a"), having(name="b")])
     last = broker.api("GET", f"{path}?cursor={first['next_cursor']}")
     assert last == having(next_cursor=None, schedules=[having(name="c")])
-    listing = json.loads(broker.tanda("schedule", "list", name, "--fairness-key=x", "--json"))
+    listing = json.loads(broker.tanda("schedule", "list", name, "--tenant=x", "--json"))
     assert listing == [having(name="a"), having(name="c")]
     assert broker.api("GET", f"{path}?missed=true")["schedules"] == []
     assert broker.http("GET", f"{path}?limit=0")[0] == 400
@@ -247,7 +247,7 @@ def test_permissions_and_the_audit_log(start_broker: Start) -> None:
         ("no-publisher", "management", ["^jobs$", "^jobs$", "^$"], [False, False, False]),
         ("monitor", "monitoring", ["^$"] * 3, [False, False, True]),
     ]:
-        broker.tanda("user", "add", user, f"--tag={tag}", "--password=pw")
+        broker.tanda("user", "create", user, f"--tag={tag}", "--password=pw")
         broker.tanda("permission", "set", user, *permissions)
         assert allowed((user, "pw")) == expected, user
     log = (broker.directory / "log").read_text()

@@ -1,4 +1,4 @@
-"""Flags, settings and parameters accept `tenant` beside their released names."""
+"""Settings and parameters accept `tenant` beside `fairness_key`."""
 
 import json
 from typing import Any
@@ -24,7 +24,7 @@ def load(clients: Clients, command: str, document: dict[str, Any], *flags: str) 
 def test_a_setting_names_the_header(clients: Clients, name: str, way: str, setting: str) -> None:
     match way:
         case "flag":
-            clients.broker.tanda("queue", "create", name, f"--{setting}", "account")
+            clients.broker.tanda("queue", "create", name, "--tenant-header", "account")
         case "field":
             clients.create(name, {setting: "account"})
         case "update":
@@ -49,8 +49,6 @@ def test_a_setting_names_the_header(clients: Clients, name: str, way: str, setti
 def test_both_names_at_once_are_refused(clients: Clients, name: str) -> None:
     both = {"tenant-header": "a", "fairness-key": "b"}
     assert clients.broker.http("POST", f"queues/{name}/settings", both)[0] == 400
-    flags = ["--tenant-header", "a", "--fairness-key", "b"]
-    clients.broker.tanda("queue", "create", name, *flags, status=2)
     assert "same setting" in clients.broker.tanda(
         "policy", "set", name, name, json.dumps(both), status=1
     )

@@ -145,7 +145,7 @@ def test_a_pause_also_holds_the_next_job_of_an_empty_queue(own: Clients) -> None
     assert "no queue" in own.broker.tanda("tenant", "pause", "acme", status=1)
     own.create("q", {})
     own.amqp.queue_declare("", exclusive=True)
-    assert re.search("warning.*TTL", own.broker.tanda("queue", "pause", "q", "--fairness-key=b"))
+    assert re.search("warning.*TTL", own.broker.tanda("queue", "pause", "q", "--tenant=b"))
     paused = own.broker.tanda("tenant", "pause", "acme", "--for=1h")
     assert re.search("warning.*TTL.*\n.*created later\n.*in 1 queue for 1h", paused)
     assert "paused, and has no jobs, in q." in own.broker.tanda("tenant", "show", "acme")
@@ -171,8 +171,8 @@ def test_a_removal_takes_everything_of_one_tenant(start_broker: Start) -> None:
                 clients.amaquet.call("queue.ack", queue=queue, ids=[clients.pop(queue)["id"]])
                 clients.fail(queue)
                 clients.pop(queue)
-                broker.tanda("queue", "pause", queue, f"--fairness-key={tenant}")
-                broker.tanda("queue", "limit", queue, "3", "--weight=2", f"--fairness-key={tenant}")
+                broker.tanda("queue", "pause", queue, f"--tenant={tenant}")
+                broker.tanda("queue", "limit", queue, "3", "--weight=2", f"--tenant={tenant}")
                 schedule(broker, queue, f"key-{tenant}", fairness_key=tenant)
                 schedule(broker, queue, f"header-{tenant}", headers={"tenant": int(tenant)})
             schedule(broker, queue, "both", fairness_key="8", headers={"tenant": "7"})
@@ -284,11 +284,11 @@ def test_a_restricted_user_learns_nothing_of_other_queues(start_broker: Start) -
     def fill(queue: str) -> None:
         for line in [
             "queue create Q --max-attempts=1",
-            "send Q job --fairness-key=acme --idempotency-key=k",
+            "send Q job --tenant=acme --idempotency-key=k",
             "consume Q --count=1 --exec=false",
-            "send Q job --fairness-key=acme",
-            "schedule set Q nightly --cron=@yearly --fairness-key=acme",
-            "queue limit Q 3 --fairness-key=acme",
+            "send Q job --tenant=acme",
+            "schedule set Q nightly --cron=@yearly --tenant=acme",
+            "queue limit Q 3 --tenant=acme",
         ]:
             run("admin", line.replace("Q", queue))
 

@@ -179,7 +179,7 @@ def test_an_override_stays_in_its_virtual_host(start_broker: Start, broker_wide:
         broker.tanda("policy", "set", "p", "^jobs$", "--throttle=api=1/1h;key=fairness-key", *shop)
         limit(broker, "api", "2/1h", *shop)
         for _ in range(2):
-            broker.tanda("send", "jobs", "job", "--fairness-key=acme", *shop)
+            broker.tanda("send", "jobs", "job", "--tenant=acme", *shop)
         broker.tanda("consume", "jobs", "--count=2", "--ack", *shop)
         assert "2/2 in 1h" in broker.tanda("throttle", "show", "api@shop", *shop)
         expect(clients, "jobs", "acme")

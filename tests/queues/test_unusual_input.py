@@ -90,9 +90,9 @@ def test_a_tenant_with_the_longest_key_can_be_shown_and_removed(own: Clients) ->
     tanda, key = own.broker.tanda, LONG_KEYS[1]
     own.send("jobs", "outside a batch", key=key)
     assert "has 3 jobs waiting" in tanda("tenant", "show", key)
-    assert tanda("queue", "peek", "jobs", "--fairness-key", key, "--json").count("b/&") == 3
-    assert tanda("batch", "list", "jobs", "--fairness-key", key, "--json").count("b/&") == 2
-    tanda("batch", "close", "jobs", "1", "--fairness-key", key)
+    assert tanda("queue", "peek", "jobs", "--tenant", key, "--json").count("b/&") == 3
+    assert tanda("batch", "list", "jobs", "--tenant", key, "--json").count("b/&") == 2
+    tanda("batch", "close", "jobs", "1", "--tenant", key)
     removed = json.loads(tanda("tenant", "remove", key, "--yes", "--json"))["queues"]["jobs"]
     assert (removed["batches"], removed["messages"]) == (2, 3)
     assert depth(own, "jobs") == 6

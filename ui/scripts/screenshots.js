@@ -92,20 +92,20 @@ async function addObjects() {
 async function addBatches() {
   /** @param {string} tenant @param {string} upload */
   const send = (tenant, upload) =>
-    `send pages --fairness-key=${tenant} --header=upload=${upload} --header=tokens=900 1 2 3 4`;
+    `send pages --tenant=${tenant} --header=upload=${upload} --header=tokens=900 1 2 3 4`;
   for (const command of [
     "queue create documents --needs-consumer=false",
     "queue create pages --batch-header=upload --cost-header=tokens --fairness=cost " +
       "--needs-consumer=false --throttle=tokens=20000/1h;counts=cost;key=fairness-key",
     "throttle limit tokens --bucket=acme 50000/1h",
     send("acme", "invoice-7"),
-    "batch close pages invoice-7 --fairness-key=acme --then documents invoice-7",
+    "batch close pages invoice-7 --tenant=acme --then documents invoice-7",
     send("acme", "annual-report"),
-    "batch close pages annual-report --fairness-key=acme --then documents annual-report",
+    "batch close pages annual-report --tenant=acme --then documents annual-report",
     "consume pages --count=7 --ack",
     send("initech", "contract-12"),
     send("initech", "draft"),
-    "batch cancel pages draft --fairness-key=initech --yes",
+    "batch cancel pages draft --tenant=initech --yes",
   ]) {
     await run(command);
   }

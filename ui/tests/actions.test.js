@@ -123,9 +123,9 @@ test("a batch shows its progress, and is cancelled for one tenant only", async (
   await create("pages", { "batch-header": "upload" });
   const name = `a/${MARKUP}`;
   for (const key of ["acme", "other"]) {
-    await cli("send", "pages", `--fairness-key=${key}`, `--header=upload=${name}`, key, key);
+    await cli("send", "pages", `--tenant=${key}`, `--header=upload=${name}`, key, key);
   }
-  await cli("batch", "close", "pages", name, "--fairness-key=acme", "--then", "pages", "last");
+  await cli("batch", "close", "pages", name, "--tenant=acme", "--then", "pages", "last");
   await cli("consume", "pages", "--count=1", "--ack");
   await ui.go("tenants", "/", "acme");
   await page.getByText("1 of 2 · 1 completed").waitFor();
@@ -146,7 +146,7 @@ test("a batch shows its progress, and is cancelled for one tenant only", async (
 test("a bucket of a throttle that counts cost gets an override, and loses it", async () => {
   const throttle = "--throttle=tokens=100/1h;counts=cost;key=fairness-key";
   await cli("queue", "create", "llm", "--cost-header=tokens", "--fairness=cost", throttle);
-  await cli("send", "llm", `--fairness-key=${MARKUP}`, "--header=tokens=70", "x");
+  await cli("send", "llm", `--tenant=${MARKUP}`, "--header=tokens=70", "x");
   await cli("consume", "llm", "--count=1", "--ack");
   await ui.go("throttles", "/", "tokens");
   await page.getByText("70 of 100 per hour").waitFor();

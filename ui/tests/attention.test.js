@@ -271,8 +271,8 @@ test("a tenant's name leads to its redriven job in four clicks", async () => {
   /** @param {string[]} args */
   const cli = (...args) => once(second.spawn(...args), "exit");
   await cli("queue", "create", "invoices", "--max-attempts=1");
-  await cli("send", "invoices", "--fairness-key=other", "invoice 6");
-  await cli("send", "invoices", `--fairness-key=${tenant}`, "--idempotency-key=7", "invoice 7");
+  await cli("send", "invoices", "--tenant=other", "invoice 6");
+  await cli("send", "invoices", `--tenant=${tenant}`, "--idempotency-key=7", "invoice 7");
   await cli("consume", "invoices", "--count=2", "--exec=exit 3");
   await eventually(() => depth("invoices.dlq"), 2);
   await ui.go("queues", "/", "invoices", "tenants", tenant);

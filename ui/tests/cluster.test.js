@@ -75,7 +75,7 @@ test("actions that need a finalized upgrade appear only after it", async (contex
   const notice = page.getByText("upgrade of the cluster is not complete");
   await notice.waitFor();
   await cli("queue create mail --max-attempts 1");
-  await cli("send mail first second --fairness-key acme");
+  await cli("send mail first second --tenant acme");
   await cli("consume mail --count 1 --exec false");
   const [{ id }] = (await nodes[0].api("GET", "/api/tanda/queues/mail.dlq/messages")).messages;
   /** @type {[string[], string | RegExp, string[]][]} A page, its last part to load, its buttons. */

@@ -397,7 +397,7 @@ test("a consumer's connection is opened from its queue and closed", async () => 
 });
 
 test("all warnings are visible, and a tenant's page counts only its own messages", async () => {
-  for (const flags of [[], ["--fairness-key", "acme", "second"]]) {
+  for (const flags of [[], ["--tenant", "acme", "second"]]) {
     await once(broker.spawn("send", "many-110", "first", "--delay", "1h", ...flags), "exit");
   }
   for (const body of [{}, { fairness_key: "acme" }]) {

@@ -31,7 +31,7 @@ async function addUser(name, tags, pattern, read = pattern) {
 
 /** @param {string} queue @param {string} tenant @param {string} type @param {string[]} rest */
 const send = (queue, tenant, type, ...rest) =>
-  run(broker, "send", queue, `--fairness-key=${tenant}`, `--header=kind=${type}`, ...rest);
+  run(broker, "send", queue, `--tenant=${tenant}`, `--header=kind=${type}`, ...rest);
 /** @param {string} queue @returns {Promise<{ id: string, payload: string }[]>} */
 const peek = async (queue) =>
   (await broker.api("GET", `/api/tanda/queues/${queue}/messages`)).messages;

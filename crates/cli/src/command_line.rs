@@ -143,7 +143,7 @@ fn secret_flag_without_value(arguments: &[String]) -> Option<&String> {
 
 /// Removes secrets and control characters from the arguments that an error repeats.
 fn sanitize(error: &mut clap::Error, arguments: &[String]) {
-    // `user add NAME PASSWORD`, as rabbitmqctl takes it, or a password with an unquoted space.
+    // `user create NAME PASSWORD`, as rabbitmqctl takes it, or a password with an unquoted space.
     let has_secret_flag = arguments.iter().any(|argument| {
         let name = argument
             .split('=')
@@ -207,7 +207,7 @@ mod tests {
             "tanda exchange declare x --type TOPIC",
             "tanda queue create q --backoff Fixed --ordering NONE",
             "tanda health --user anna --password -s3cret",
-            "tanda user add bert --password a --user anna --login-password b",
+            "tanda user create bert --password a --user anna --login-password b",
         ] {
             assert_eq!(error_of(line), None);
         }
@@ -216,8 +216,8 @@ mod tests {
     #[test]
     fn errors_repeat_no_secret_and_no_control_character() {
         for line in [
-            "tanda user add anna s3cret",
-            "tanda user add anna --no-password=s3cret",
+            "tanda user create anna s3cret",
+            "tanda user create anna --no-password=s3cret",
             "tanda health --password my s3cret",
             "tanda --password my s3cret health",
             "tanda health --pasword=s3cret",

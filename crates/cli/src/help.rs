@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn the_help_says_tenant_and_the_released_flag_remains() {
+    fn the_help_and_the_flags_say_tenant() {
         let mut count = 0;
         for (path, mut command) in commands() {
             let help = command.render_long_help().to_string().to_lowercase();
@@ -127,10 +127,6 @@ mod tests {
                 if matches!(flag.get_id().as_str(), "fairness_key" | "fairness-key") {
                     assert!(
                         matches!(flag.get_long(), Some("tenant" | "tenant-header")),
-                        "{path}"
-                    );
-                    assert!(
-                        flag.get_all_aliases().unwrap().contains(&"fairness-key"),
                         "{path}"
                     );
                     count += 1;

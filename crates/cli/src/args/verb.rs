@@ -169,26 +169,25 @@ mod tests {
     }
 
     #[test]
-    fn every_released_verb_remains() {
+    fn the_other_verbs_and_their_aliases_exist() {
         let cli = definition::<Cli>();
         for (noun, verbs) in [
-            ("queue", "declare inspect=show peek purge explain"),
+            ("queue", "declare peek purge explain"),
             ("exchange", "declare bindings bind unbind send listen"),
             ("connection", "close=delete"),
             (
                 "cluster",
                 "status=show drain move rebalance remove finalize",
             ),
-            ("config", "get=show set unset=delete"),
-            ("throttle", "stats=show bucket"),
+            ("config", "set"),
+            ("throttle", "bucket"),
             ("key", "revoke=delete"),
-            ("acl", "get=show set=update"),
-            ("user", "add=create set-password set-tags authenticate"),
+            ("user", "set-password set-tags authenticate"),
             ("permission", "set clear=delete"),
             ("topic-permission", "set clear=delete"),
-            ("policy", "set clear=delete"),
+            ("policy", "set"),
             ("vhost", "add"),
-            ("quota", "set=update clear=delete"),
+            ("quota", "set=update"),
         ] {
             for verb in verbs.split(' ') {
                 let (alias, name) = verb.split_once('=').unwrap_or((verb, verb));

@@ -16,10 +16,8 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub(crate) enum AclCommand {
     /// Show the grants of an API key.
-    #[command(visible_alias = "get")]
     Show(GetArgs),
     /// Replace all grants of an API key.
-    #[command(visible_alias = "set")]
     Update(SetArgs),
 }
 
@@ -35,7 +33,7 @@ pub(crate) struct GetArgs {
 produce allows sending; consume allows receiving and settling; admin allows creating, updating,
 inspecting, deleting and redriving queues. admin:* also covers the runtime configuration and
 throttles. In a pattern, * matches any characters, including dots, and ? matches one:
-  tanda acl set KEY_ID 'produce:orders.*' 'consume:orders.eu'")]
+  tanda acl update KEY_ID 'produce:orders.*' 'consume:orders.eu'")]
 pub(crate) struct SetArgs {
     /// The key's ID, as `tanda key list` shows it
     #[arg(value_name = "KEY_ID")]

@@ -19,12 +19,10 @@ pub(crate) enum ConfigCommand {
     /// List keys and values.
     List(ListArgs),
     /// Print the value of a key.
-    #[command(visible_alias = "get")]
     Show(EntryArgs),
     /// Change the value of an existing key.
     Update(SetArgs),
     /// Remove a key, if it is set.
-    #[command(visible_alias = "unset")]
     Delete(EntryArgs),
     /// Create or update a key.
     Set(SetArgs),

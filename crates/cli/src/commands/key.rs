@@ -196,7 +196,7 @@ async fn grant(
     }
     let id = &created.key_id;
     admin.set_acl(id, permissions).await.map_err(|error| {
-        let action = format!("set the grants of the new key {id} (try `tanda acl set {id}`)");
+        let action = format!("set the grants of the new key {id} (try `tanda acl update {id}`)");
         Failure::request(action, &error)
     })
 }

@@ -28,7 +28,6 @@ pub(crate) enum QuotaCommand {
     #[command(visible_alias = "set")]
     Update(SetArgs),
     /// Remove limits.
-    #[command(visible_alias = "clear")]
     Delete(ClearArgs),
 }
 

@@ -40,7 +40,7 @@ const COMMANDS: [(&str, &str); 24] = [
     ("add_vhost", "vhost create"),
     ("change_password", "user set-password"),
     ("clear_permissions", "permission clear"),
-    ("clear_policy", "policy clear"),
+    ("clear_policy", "policy delete"),
     ("close_connection", "connection close"),
     ("cluster_status", "cluster status"),
     ("delete_queue", "queue delete"),

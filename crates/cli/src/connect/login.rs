@@ -23,7 +23,7 @@ const PASSWORD_ENV: &str = "TANDA_PASSWORD";
 const PASSWORD_FILE_ENV: &str = "TANDA_PASSWORD_FILE";
 
 /// Shorter names for these flags, used in every command that has no flag of its own with that name.
-/// For example, `user add --password` is the new user's password.
+/// For example, `user create --password` is the new user's password.
 pub(crate) const SHORT_NAMES: [(&str, &str); 3] = [
     ("username", "user"),
     ("login-password", "password"),

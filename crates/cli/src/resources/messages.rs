@@ -32,7 +32,7 @@ pub(crate) struct FilterArgs {
     #[arg(long, value_parser = StringValueParser::new().map(|it| api_state(&it)))]
     state: Option<String>,
     /// Only jobs of this tenant
-    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
+    #[arg(long = "tenant", value_name = "TENANT")]
     fairness_key: Option<String>,
     /// Only jobs with this header; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = header)]

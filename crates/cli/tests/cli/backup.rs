@@ -51,14 +51,14 @@ fn a_restore_has_queued_messages_and_no_acked_ones() {
     let ran = restore(&file, &data_dir);
     assert_eq!(ran.code, 0, "{ran:?}");
     let restored = Broker::start_in(data_dir);
-    assert_eq!(restored.ok("config get region").trim(), "eu");
-    let region = restored.ok(&format!("config get region --api-key-file {key}"));
+    assert_eq!(restored.ok("config show region").trim(), "eu");
+    let region = restored.ok(&format!("config show region --api-key-file {key}"));
     assert_eq!(region.trim(), "us");
     let all = restored.ok("consume jobs --ack --count 2990 --raw");
     assert_eq!(taken + &all, lines(3000));
-    let left = restored.json("queue inspect jobs");
+    let left = restored.json("queue show jobs");
     assert_eq!(left["counts"]["depth"], 0, "{left}");
-    let still = broker.json("queue inspect jobs");
+    let still = broker.json("queue show jobs");
     assert_eq!(still["counts"]["depth"], 2991, "{still}");
 }
 

@@ -13,7 +13,7 @@ use crate::cli::broker::{Broker, run};
 fn a_peek_uses_no_attempt_over_http_or_fila() {
     let broker = Broker::start();
     broker.ok("queue create q --max-attempts 1");
-    broker.ok("send q --header h=v --fairness-key k a b c");
+    broker.ok("send q --header h=v --tenant k a b c");
     let only_fila = format!("--addr {}", broker.address("fila"));
     let [over_http, over_fila] = ["", &only_fila].map(|flags| {
         let out = broker.ok(&format!("consume q --count 2 --json {flags}"));
@@ -67,7 +67,7 @@ fn consume_exits_after_the_idle_timeout() {
 fn a_command_sees_the_message_and_its_exit_code_settles_it() {
     let broker = Broker::start();
     broker.ok("queue create q --max-attempts 1");
-    broker.ok("send q --header content-type=text --fairness-key k hello");
+    broker.ok("send q --header content-type=text --tenant k hello");
     let script = r#"printf '%s|%s|%s|%s|%s|' "$TANDA_QUEUE" "$TANDA_FAIRNESS_KEY" \
         "$TANDA_ATTEMPT" "$TANDA_HEADER_CONTENT_TYPE" "$TANDA_HEADERS"; cat"#;
     let mut command = broker.command("consume q --count 1 --exec");
@@ -82,7 +82,7 @@ fn a_command_sees_the_message_and_its_exit_code_settles_it() {
     command.arg("exit 3");
     let ran = run(command, b"");
     assert!(ran.err.contains("a job failed: exit code 3"), "{ran:?}");
-    assert_eq!(broker.json("queue inspect q.dlq")["counts"]["depth"], 1);
+    assert_eq!(broker.json("queue show q.dlq")["counts"]["depth"], 1);
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn a_signal_lets_running_commands_finish() {
     let output = child.wait_with_output().unwrap();
     std::fs::remove_file(&go).unwrap();
     assert!(output.status.success(), "{output:?}");
-    let counts = &broker.json("queue inspect q")["counts"];
+    let counts = &broker.json("queue show q")["counts"];
     assert_eq!(
         (&counts["depth"], &counts["in_flight"]),
         (&1.into(), &0.into()),
@@ -243,7 +243,7 @@ fn a_closed_pipe_stops_consume_silently() {
     assert!(output.status.success(), "{output:?}");
     assert_eq!(String::from_utf8(output.stderr).unwrap(), "");
     // Unread messages were not acknowledged.
-    let counts = &broker.json("queue inspect q")["counts"];
+    let counts = &broker.json("queue show q")["counts"];
     assert_eq!(
         counts["depth"].as_u64().unwrap() + counts["in_flight"].as_u64().unwrap(),
         500

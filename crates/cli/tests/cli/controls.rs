@@ -34,9 +34,9 @@ impl AuditLog {
 fn a_paused_key_waits_while_others_are_served() {
     let broker = Broker::start();
     broker.ok("queue create q");
-    broker.ok("send q --fairness-key a first");
-    broker.ok("send q --fairness-key b second");
-    broker.ok("queue pause q --fairness-key a");
+    broker.ok("send q --tenant a first");
+    broker.ok("send q --tenant b second");
+    broker.ok("queue pause q --tenant a");
     assert!(broker.ok("top --count 1").contains("1 tenant\n"));
     broker.ok("queue pause q");
     for vhost in ["", "--vhost /"] {
@@ -65,7 +65,7 @@ fn a_paused_key_waits_while_others_are_served() {
             .contains("1 paused tenant")
     );
     assert!(broker.ok("queue show q").contains("until resumed"));
-    broker.ok("queue pause q --fairness-key a --for 1ms");
+    broker.ok("queue pause q --tenant a --for 1ms");
     assert_eq!(broker.ok("consume q --ack --raw --count 1"), "first\n");
 }
 
@@ -79,11 +79,11 @@ fn a_limit_and_a_weight_change_independently() {
         ("none", json!([2, 3])),
         ("--weight none", json!([null, null])),
     ] {
-        let controls = broker.json(&format!("queue limit q --fairness-key a {arguments}"));
+        let controls = broker.json(&format!("queue limit q --tenant a {arguments}"));
         let key = &controls["fairness_keys"][0];
         assert_eq!(json!([key["max_in_flight"], key["weight"]]), expected);
     }
-    for line in ["q 1", "q --fairness-key a", "q --fairness-key a 0"] {
+    for line in ["q 1", "q --tenant a", "q --tenant a 0"] {
         assert_eq!(broker.run(&format!("queue limit {line}")).code, 2, "{line}");
     }
     assert_eq!(broker.run("queue pause missing").code, 3);

@@ -38,11 +38,11 @@ fn names_are_escaped_in_tables_sentences_and_errors() {
     ] {
         escaped(&broker, line);
     }
-    for verb in ["inspect", "explain", "purge --yes", "delete --yes"] {
+    for verb in ["show", "explain", "purge --yes", "delete --yes"] {
         assert_eq!(escaped(&broker, &format!("queue {verb} {name}")).code, 0);
     }
     for line in [
-        "queue inspect NAME",
+        "queue show NAME",
         "exchange bind NAME NAME",
         "queue list NAME",
     ] {

@@ -32,7 +32,7 @@ fn messages_are_routed_by_bindings() {
     let lost = broker.run("exchange send events x --routing-key other");
     assert_eq!((lost.code, &*lost.out), (1, "sent 0 messages\n"));
     assert!(lost.err.contains("no queue received 1 message"), "{lost:?}");
-    let lost = broker.json("exchange send events x --routing-key other --maybe");
+    let lost = broker.json("exchange send events x --routing-key other --allow-unroutable");
     assert_eq!(lost, json!({"sent": 1, "unroutable": 0, "refused": 0}));
 
     broker.ok("exchange unbind events orders --routing-key order.#");

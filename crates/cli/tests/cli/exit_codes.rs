@@ -85,7 +85,7 @@ fn a_missing_object_exits_3_and_is_named() {
     let broker = Broker::start();
     for line in [
         "queue update none --max-attempts 3",
-        "queue inspect none",
+        "queue show none",
         "queue delete none --yes",
         "queue purge none --yes",
         "queue explain none",
@@ -127,7 +127,7 @@ fn help_lists_the_exit_codes() {
 fn an_empty_list_of_a_missing_object_is_not_found() {
     let broker = Broker::start();
     broker.ok("vhost add empty");
-    broker.ok("user add anna --no-password");
+    broker.ok("user create anna --no-password");
     for (line, existing) in [
         ("permission list --vhost", "empty"),
         ("permission list --user", "anna"),

@@ -18,7 +18,7 @@ fn assert_contents(broker: &Broker) {
         let taken = broker.ok(&format!("consume {dead} --ack --raw --count 1"));
         assert_eq!(taken, "rejected\n");
     }
-    assert_eq!(broker.ok("config get region"), "eu\n");
+    assert_eq!(broker.ok("config show region"), "eu\n");
     let api_keys = broker.json("key list");
     assert_eq!(api_keys.pointer("/0/name").unwrap(), "worker");
     let amaquet = format!("amaquet --amaquet {}", broker.address("amaquet"));

@@ -15,7 +15,7 @@ fn assert_contents(broker: &Broker) {
         let cause = json!({"error": "exit code 3", "queue": jobs, "reason": "max_attempts"});
         assert_eq!(dead["dead_letter"], cause);
 
-        let queue = broker.json(&format!("queue inspect a{suffix}"));
+        let queue = broker.json(&format!("queue show a{suffix}"));
         assert_eq!(queue["policy"], format!("fair{suffix}"));
         assert_eq!(queue["effective_policy_definition"]["max-length"], 500);
 

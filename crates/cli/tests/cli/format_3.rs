@@ -19,7 +19,7 @@ fn assert_contents(broker: &Broker) {
         assert_eq!(broker.ok(&line).trim().replace('\n', " "), payloads);
     }
     // Only the delayed message is left.
-    assert_eq!(broker.json("queue inspect moved")["counts"]["depth"], 1);
+    assert_eq!(broker.json("queue show moved")["counts"]["depth"], 1);
 }
 
 #[test]

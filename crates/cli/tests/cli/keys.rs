@@ -122,18 +122,18 @@ fn grants_are_shown_and_replaced() {
     guarded.ok("queue create orders");
     let (id, secret) = guarded.key("worker");
     assert_eq!(guarded.run(&secret, "send orders x").code, 1);
-    guarded.ok(&format!("acl set {id} produce:o*"));
+    guarded.ok(&format!("acl update {id} produce:o*"));
     assert_eq!(guarded.run(&secret, "send orders x").code, 0);
-    let acl = guarded.ok(&format!("acl get {id} --json"));
+    let acl = guarded.ok(&format!("acl show {id} --json"));
     let acl: serde_json::Value = serde_json::from_str(&acl).unwrap();
     assert_eq!(acl["grants"], json!([{"kind": "produce", "pattern": "o*"}]));
     assert_eq!(
-        guarded.ok(&format!("acl get {id}")),
+        guarded.ok(&format!("acl show {id}")),
         "GRANT    ON QUEUES\nproduce  o*\n"
     );
-    guarded.ok(&format!("acl set {id} --none"));
+    guarded.ok(&format!("acl update {id} --none"));
     assert_eq!(guarded.run(&secret, "send orders x").code, 1);
-    let set = guarded.run(SECRET, &format!("acl set {id}"));
+    let set = guarded.run(SECRET, &format!("acl update {id}"));
     assert_eq!(set.code, 2, "all grants are taken only when asked: {set:?}");
 }
 
@@ -164,7 +164,9 @@ fn a_revoked_key_ends_a_worker() {
 async fn a_key_cannot_route_messages_to_queues_it_cannot_produce_to() {
     let guarded = Guarded::start();
     let (id, secret) = guarded.key("mine");
-    guarded.ok(&format!("acl set {id} admin:my* produce:my* consume:my*"));
+    guarded.ok(&format!(
+        "acl update {id} admin:my* produce:my* consume:my*"
+    ));
     let url = format!("fire://any:{secret}@{}", guarded.broker.address("firemq"));
     let fire = FireClient::connect(url).await.unwrap();
     let default = |argument| Fields::new().set(argument, "");

@@ -14,7 +14,7 @@ const PASSWORD: &str = "s3cret:/@%ü";
 fn closed_broker() -> Broker {
     let broker = Broker::start_with(temp_path(), &["--auth-bootstrap-apikey", KEY]);
     for line in [
-        &format!("user add anna --tag administrator,monitoring --password {PASSWORD}"),
+        &format!("user create anna --tag administrator,monitoring --password {PASSWORD}"),
         "vhost add shop",
         "permission set anna .* .* .*",
         "permission set anna .* .* .* --vhost shop",
@@ -37,8 +37,8 @@ fn a_user_logs_in_over_http_and_firemq() {
         broker.json(&format!("queue list --api-key {KEY}"))
     );
     assert_eq!(
-        broker.json(&format!("queue inspect q {login}")),
-        broker.json(&format!("queue inspect q --api-key {KEY}"))
+        broker.json(&format!("queue show q {login}")),
+        broker.json(&format!("queue show q --api-key {KEY}"))
     );
     for line in [
         "permission list",
@@ -58,7 +58,7 @@ fn a_user_logs_in_over_http_and_firemq() {
 
     // Here `--password` is the new user's, and the login has its longer name.
     broker.ok(&format!(
-        "user add bert --password other --user anna --login-password {PASSWORD}"
+        "user create bert --password other --user anna --login-password {PASSWORD}"
     ));
     broker.ok(&format!("{login} user authenticate bert --password other"));
 }

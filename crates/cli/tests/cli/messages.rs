@@ -165,15 +165,15 @@ fn a_history_follows_a_message_into_the_dead_letter_queue() {
 fn cancellations_releases_and_pauses_survive_kill_9() {
     let mut broker = Broker::start();
     broker.ok("queue create q --max-in-flight 1");
-    let leased = broker.ok("send q --fairness-key a leased");
+    let leased = broker.ok("send q --tenant a leased");
     let mut peer = amqp(&broker);
     peer.consume("q", false).unwrap();
     peer.delivery().unwrap();
     broker.ok("queue pause q");
-    broker.ok("send q --fairness-key a x y z");
+    broker.ok("send q --tenant a x y z");
     let delayed = broker.ok("send q --delay 1h kept");
     for (flags, removed, left) in [("--dry-run", 3, 5), ("--count 1 -y", 1, 4), ("-y", 2, 2)] {
-        let job = broker.json(&format!("queue remove q --fairness-key a {flags}"));
+        let job = broker.json(&format!("queue remove q --tenant a {flags}"));
         assert_eq!([&job["removed"], &job["skipped"]], [removed, 1], "{job}");
         assert_eq!(payloads(&broker).len(), left);
     }
@@ -342,7 +342,7 @@ fn messages_need_the_permission_to_consume_and_changes_are_audited() {
             ["CancelMessage", "q, force, message", "done"],
         ),
         (
-            "queue remove q --contains secret --header h=secret --fairness-key a -y",
+            "queue remove q --contains secret --header h=secret --tenant a -y",
             [
                 "removal",
                 "\"q, payload text, header h, fairness key a\"",

@@ -18,7 +18,7 @@ fn one_command_gives_an_amqp_queue_fairness_and_a_rate_limit() {
     let mut broker = Broker::start();
     broker.ok("queue declare jobs");
     broker.ok("queue declare other");
-    let set = "policy set fair ^jobs --fairness-key tenant --throttle api=1/1h;key=fairness-key";
+    let set = "policy set fair ^jobs --tenant-header tenant --throttle api=1/1h;key=fairness-key";
     assert_has(
         &broker.ok(set),
         &["fairness-key = \"tenant\"", "queues jobs"],
@@ -27,7 +27,7 @@ fn one_command_gives_an_amqp_queue_fairness_and_a_rate_limit() {
     broker.ok("exchange bind amq.fanout jobs");
     broker.ok("exchange send amq.fanout --header tenant=big b1 b2 b3");
     broker.ok("exchange send amq.fanout --header tenant=small s1");
-    let keys = &broker.json("queue inspect jobs")["fairness_keys"];
+    let keys = &broker.json("queue show jobs")["fairness_keys"];
     assert_eq!(
         (&keys[0]["key"], &keys[1]["key"]),
         (&json!("big"), &json!("small"))
@@ -35,12 +35,12 @@ fn one_command_gives_an_amqp_queue_fairness_and_a_rate_limit() {
     let received = broker.ok("consume jobs --ack --count 2 --raw");
     assert_eq!(received, "b1\ns1\n");
     assert_has(
-        &broker.ok("queue inspect jobs"),
+        &broker.ok("queue show jobs"),
         &["policy fair", "sets throttles = "],
     );
-    assert_eq!(broker.json("queue inspect other")["policy"], json!(null));
-    assert_has(&broker.ok("policy clear fair"), &["which applied to jobs"]);
-    assert_eq!(broker.run("policy clear fair").code, 3);
+    assert_eq!(broker.json("queue show other")["policy"], json!(null));
+    assert_has(&broker.ok("policy delete fair"), &["which applied to jobs"]);
+    assert_eq!(broker.run("policy delete fair").code, 3);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn setting_a_policy_names_what_is_pending_unused_or_replaced() {
     assert_has(&set.out, &expected);
     assert_has(&set.err, &["policy old no longer applies to jobs"]);
     assert_has(&broker.ok("policy show old"), &["applies to nothing yet"]);
-    assert_has(&broker.ok("queue inspect jobs"), &["pending ordering-key"]);
+    assert_has(&broker.ok("queue show jobs"), &["pending ordering-key"]);
     assert_eq!(broker.json("vhost list")[0]["messages_ready"], 1);
     let set = broker.json(r#"policy set spare ^amq.direct$ {"alternate-exchange":"x"}"#);
     assert_eq!(set["exchanges"][0]["name"], "amq.direct");
@@ -97,7 +97,7 @@ fn operator_policies_are_separate_and_cap_limits() {
     broker.ok("queue declare jobs --vhost shop");
     broker.ok("policy set cap . --max-length 9 --message-ttl 1m --vhost shop");
     broker.ok("policy set cap . --max-length 5 --operator --vhost shop");
-    let queue = broker.json("queue inspect jobs --vhost shop");
+    let queue = broker.json("queue show jobs --vhost shop");
     let effective = json!({"max-length": 5, "message-ttl": 60_000});
     assert_eq!(queue["effective_policy_definition"], effective);
     let all = broker.json("policy list");
@@ -119,7 +119,7 @@ fn a_wrong_policy_is_not_stored() {
         (r#"{"max-length":1} --max-length 2"#, 2, "both as a flag"),
         ("--throttle a=1/s;key=payload", 2, "not a valid key part"),
         (r#"{"x-max-length":1}"#, 1, "use 'max-length'"),
-        ("--fairness-key a --operator", 1, "needs a policy"),
+        ("--tenant-header a --operator", 1, "needs a policy"),
         ("--max-length 1 --vhost none", 3, "\"none\""),
     ] {
         let ran = broker.run(format!("policy set p . {flags}").trim_end());
@@ -136,9 +136,9 @@ fn a_queue_is_declared_with_arguments_and_again_after_an_update() {
     let arguments = json!({"x-queue-type": "quorum", "x-message-ttl": 60_000});
     assert_eq!(broker.json(declare)["arguments"], arguments);
     broker.ok(declare);
-    assert_eq!(broker.json("queue inspect jobs")["arguments"], arguments);
+    assert_eq!(broker.json("queue show jobs")["arguments"], arguments);
     assert_has(
-        &broker.ok("queue inspect jobs"),
+        &broker.ok("queue show jobs"),
         &["type quorum", "argument x-message-ttl = 60000"],
     );
     assert_has(
@@ -161,7 +161,7 @@ fn a_virtual_host_gives_its_default_type_to_new_queues() {
     assert_eq!(broker.run("vhost update shop").code, 2);
     broker.ok("queue declare jobs --vhost shop");
     assert_eq!(
-        broker.json("queue inspect jobs --vhost shop")["type"],
+        broker.json("queue show jobs --vhost shop")["type"],
         "quorum"
     );
 }
@@ -174,14 +174,14 @@ fn definitions_carry_fila_queues_and_policies_to_another_broker() {
     let document = first.ok("definitions export");
     let tried = second.ok_with("definitions import - --dry-run", &document);
     assert_has(&tried, &["nothing was changed", "1 policy", "1 queue"]);
-    assert_eq!(second.run("queue inspect orders").code, 3);
+    assert_eq!(second.run("queue show orders").code, 3);
     second.ok_with("definitions import -", &document);
-    let configs = || [&first, &second].map(|it| it.json("queue inspect orders")["config"].take());
+    let configs = || [&first, &second].map(|it| it.json("queue show orders")["config"].take());
     let [with_policy, copy] = configs();
     assert_eq!(with_policy, copy);
     // The export must hold the queue's own settings, not those of its policy.
-    first.ok("policy clear slow");
-    second.ok("policy clear slow");
+    first.ok("policy delete slow");
+    second.ok("policy delete slow");
     let [own, copy] = configs();
     assert_eq!(own, copy);
     assert_ne!(own, with_policy);
@@ -228,14 +228,14 @@ fn a_dry_run_names_the_queues_that_would_lose_messages() {
     broker.ok("policy set keep jobs --priority 1 --max-length 9 --dead-letter-exchange x");
     broker.ok("policy set all . --max-length 1");
     assert_eq!(
-        losses("clear keep"),
+        losses("delete keep"),
         json!([["max-length", 2, true], ["dead-letter-exchange", 3, false]])
     );
     assert_has(
-        &broker.ok("policy clear all --dry-run"),
+        &broker.ok("policy delete all --dry-run"),
         &["no queue would lose"],
     );
-    assert_eq!(broker.run("policy clear none --dry-run").code, 3);
+    assert_eq!(broker.run("policy delete none --dry-run").code, 3);
     assert_eq!(broker.ok("consume jobs --ack --count 3 --raw"), "1\n2\n3\n");
 }
 
@@ -280,5 +280,5 @@ fn an_export_preserves_the_reach_of_each_policy() {
         assert_has(&second.ok(command), &["queue types: quorum"]);
     }
     second.ok("queue declare jobs");
-    assert_eq!(second.json("queue inspect jobs")["policy"], "own");
+    assert_eq!(second.json("queue show jobs")["policy"], "own");
 }

@@ -27,8 +27,8 @@ fn the_flags_select_the_messages_and_their_queue() {
     broker.ok("vhost add shop");
     broker.ok("queue create jobs --vhost shop");
     broker.ok("queue create jobs");
-    broker.ok("send jobs --fairness-key a now");
-    broker.ok("send jobs --fairness-key b --delay 1d later");
+    broker.ok("send jobs --tenant a now");
+    broker.ok("send jobs --tenant b --delay 1d later");
     let before = messages(&broker, "jobs");
     let file = dir.file("backup");
     broker.ok(&format!("backup {file}"));
@@ -47,7 +47,7 @@ fn the_flags_select_the_messages_and_their_queue() {
         assert!(ran.out.contains(text) || ran.err.contains(text), "{ran:?}");
     }
     broker.ok("queue create copy --max-length 1");
-    assert_eq!(restore("jobs --into copy --fairness-key b -y").code, 0);
+    assert_eq!(restore("jobs --into copy --tenant b -y").code, 0);
     let full = restore("jobs --into copy -y");
     assert!(
         full.code == 1 && full.err.contains("max-length"),

@@ -15,7 +15,7 @@ fn a_queue_is_created_inspected_updated_purged_and_deleted() {
     );
     assert_eq!(made["dead_letter_queue"], "orders.dlq");
 
-    let config = &broker.json("queue inspect orders")["config"];
+    let config = &broker.json("queue show orders")["config"];
     assert_eq!(config["visibility_timeout_ms"], 90_000);
     assert_eq!(config["ordering"]["by"], "key");
     assert_eq!(config["ordering"]["missing"], "unordered");
@@ -30,7 +30,7 @@ fn a_queue_is_created_inspected_updated_purged_and_deleted() {
     assert_eq!(config["reclaim_grace_ms"], 2_000);
 
     broker.json("queue update orders --max-attempts 9 --backoff exponential --backoff-max 5m");
-    let config = &broker.json("queue inspect orders")["config"];
+    let config = &broker.json("queue show orders")["config"];
     assert_eq!(config["retry"]["max_attempts"], 9);
     assert_eq!(config["retry"]["backoff"], "exponential");
     assert_eq!(config["retry"]["max_ms"], 300_000);
@@ -39,7 +39,7 @@ fn a_queue_is_created_inspected_updated_purged_and_deleted() {
         "what is not named stays"
     );
 
-    let text = broker.ok("queue inspect orders");
+    let text = broker.ok("queue show orders");
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(
         text.contains("ordering-key header:account,fairness-key"),
@@ -63,7 +63,7 @@ fn a_queue_is_created_inspected_updated_purged_and_deleted() {
         json!({"purged": 3})
     );
     assert_eq!(broker.json("queue delete orders --yes")["deleted"], true);
-    assert_eq!(broker.run("queue inspect orders").code, 3);
+    assert_eq!(broker.run("queue show orders").code, 3);
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn nothing_is_removed_without_a_yes() {
         assert_eq!(ran.code, 2, "{ran:?}");
         assert!(ran.err.contains("--yes"), "{ran:?}");
     }
-    assert_eq!(broker.json("queue inspect orders")["counts"]["depth"], 1);
+    assert_eq!(broker.json("queue show orders")["counts"]["depth"], 1);
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn a_name_that_needs_escaping_reaches_the_http_api() {
     let name = "a/b ü?#%";
     for words in [
         ["create"].as_slice(),
-        &["inspect"],
+        &["show"],
         &["explain"],
         &["purge", "--yes"],
     ] {
@@ -132,9 +132,9 @@ fn runtime_configuration_is_set_read_and_listed() {
     broker.ok("config set a.x 1");
     broker.ok("config set a.y 2");
     broker.ok("config set b 3");
-    assert_eq!(broker.ok("config get a.x"), "1\n");
+    assert_eq!(broker.ok("config show a.x"), "1\n");
     assert_eq!(
-        broker.json("config get b"),
+        broker.json("config show b"),
         json!({"key": "b", "value": "3"})
     );
     let listed = broker.json("config list a.");
@@ -146,7 +146,7 @@ fn runtime_configuration_is_set_read_and_listed() {
         broker.ok("config list"),
         "KEY  VALUE\na.x  1\na.y  2\nb    3\n"
     );
-    assert_eq!(broker.run("config get none").code, 3);
+    assert_eq!(broker.run("config show none").code, 3);
 }
 
 #[test]

@@ -15,10 +15,10 @@ fn a_quota_is_set_survives_a_kill_and_is_cleared() {
     assert!(refused.err.contains("(1) is reached"), "{}", refused.err);
     let queues = json!({"name": "max-queues", "limit": 1, "used": 1, "refusals": 1});
     assert_eq!(broker.json("quota list")[0]["limits"][2], queues);
-    let bytes = &broker.json("quota clear vhost / max-queues")["limits"][3];
+    let bytes = &broker.json("quota delete vhost / max-queues")["limits"][3];
     assert_eq!((&bytes["limit"], &bytes["used"]), (&json!(1024), &json!(7)));
     broker.ok("queue create more");
-    broker.ok("quota clear vhost /");
+    broker.ok("quota delete vhost /");
     assert_eq!(broker.json("quota list"), json!([]));
 }
 
@@ -27,8 +27,8 @@ fn a_policy_limits_each_key_of_a_fila_queue() {
     let broker = Broker::start();
     broker.ok("queue create jobs");
     broker.ok("policy set fair ^jobs$ --max-length-per-key 1");
-    assert_ne!(broker.run("send jobs --fairness-key big a b").code, 0);
-    broker.ok("send jobs --fairness-key small a");
+    assert_ne!(broker.run("send jobs --tenant big a b").code, 0);
+    broker.ok("send jobs --tenant small a");
     let explanation = broker.ok("queue explain jobs");
     assert!(
         explanation.contains("Tenant \"big\" has 1 job"),

@@ -17,7 +17,7 @@ fn dead_letters(count: u64) -> Broker {
 }
 
 fn depth(broker: &Broker, queue: &str) -> u64 {
-    let details = broker.json(&format!("queue inspect {queue}"));
+    let details = broker.json(&format!("queue show {queue}"));
     details["counts"]["depth"].as_u64().unwrap()
 }
 
@@ -30,7 +30,7 @@ fn a_peek_shows_the_cause_as_text_and_continues_at_its_cursor() {
         out.contains("exit code 1") && !out.contains('\u{1b}'),
         "{out}"
     );
-    let first = broker.json("queue peek q.dlq --count 2");
+    let first = broker.json("queue peek q.dlq --limit 2");
     let cursor = first["next_cursor"].as_str().unwrap();
     let rest = broker.json(&format!("queue peek q.dlq --cursor {cursor}"));
     assert_eq!(rest["messages"][0]["payload"], "\u{1b}[2J2");

@@ -63,9 +63,9 @@ fn scripts_are_shown_and_removed() {
     let folder = Folder::new();
     folder.dir.write("tenant.lua", TENANT);
     folder.ok("queue create q --on-enqueue tenant.lua --script-failure park");
-    let details = folder.broker.json("queue inspect q");
+    let details = folder.broker.json("queue show q");
     assert_eq!(details["config"]["on_enqueue"]["text"], TENANT);
-    let text = folder.ok("queue inspect q --show-scripts");
+    let text = folder.ok("queue show q --show-scripts");
     assert!(
         text.contains("on_enqueue            79 bytes, sha256 "),
         "{text}"
@@ -92,7 +92,7 @@ fn scripts_are_shown_and_removed() {
     let shown = folder.ok("consume q --ack --count 2");
     assert!(shown.contains("without-tenant"), "{shown}");
     assert!(shown.contains("  A  "), "{shown}");
-    let details = folder.broker.json("queue inspect q");
+    let details = folder.broker.json("queue show q");
     assert!(details["config"]["on_enqueue"].is_null(), "{details}");
 }
 

@@ -59,7 +59,7 @@ fn the_log_says_what_happened_to_keys_and_no_secret() {
     printed(&ask(
         &broker,
         BOOTSTRAP,
-        "acl set k2 produce:orders.* admin:q",
+        "acl update k2 produce:orders.* admin:q",
     ));
     printed(&ask(&broker, &second, "queue create orders.eu"));
     let listed = printed(&ask(&broker, &second, "key list"));
@@ -108,7 +108,7 @@ fn changes_over_http_name_the_user() {
     let broker = start(&dir);
     for user in ["anna --tag administrator", "bert --tag management"] {
         let http = &broker.http;
-        let line = format!("user add {user} --password pw-of-both --http {http}");
+        let line = format!("user create {user} --password pw-of-both --http {http}");
         printed(&ask(&broker, BOOTSTRAP, &line));
     }
     let [anna, bert] = ["anna:pw-of-both", "bert:pw-of-both"].map(basic_auth);

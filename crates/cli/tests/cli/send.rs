@@ -27,7 +27,7 @@ fn all_message_properties_arrive() {
     let broker = Broker::start();
     broker.ok("queue create q");
     let sent = broker.ok(
-        "send q --header lang=en --header a=b=c --fairness-key k --weight 3 \
+        "send q --header lang=en --header a=b=c --tenant k --weight 3 \
          --idempotency-key i hello --json",
     );
     let sent: Value = serde_json::from_str(&sent).unwrap();
@@ -122,7 +122,7 @@ fn a_closed_output_pipe_does_not_stop_sending() {
         .read_to_string(&mut err)
         .unwrap();
     assert_eq!(err, "");
-    assert_eq!(broker.json("queue inspect q")["counts"]["depth"], 20_000);
+    assert_eq!(broker.json("queue show q")["counts"]["depth"], 20_000);
 }
 
 #[test]

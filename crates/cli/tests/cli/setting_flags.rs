@@ -43,7 +43,7 @@ fn each_value_is_shown_with_its_source() {
         "throttle list",
         "queue create q",
         "queue update q --max-attempts 1",
-        "config unset a",
+        "config delete a",
     ] {
         assert_eq!(
             broker.run(&format!("{line} --vhost none")).code,
@@ -76,8 +76,8 @@ fn a_command_warns_if_the_queue_will_discard_messages() {
             "up to 2 jobs at once: max-length",
         ),
         ("policy set p ^q$ --max-attempts 2", discards),
-        ("queue update q --fairness-key a", "only to new jobs"),
-        ("policy set p ^q$ --fairness-key a", "only to new jobs"),
+        ("queue update q --tenant-header a", "only to new jobs"),
+        ("policy set p ^q$ --tenant-header a", "only to new jobs"),
     ] {
         let ran = broker.run(line);
         assert_eq!(

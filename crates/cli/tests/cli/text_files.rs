@@ -41,8 +41,8 @@ fn every_input_gives_the_result_of_a_clean_one() {
             assert_eq!(ran.code, 0, "{line}: {ran:?}");
             ran.out
         };
-        ok(&format!("user add bert --password-file {password}"), "");
-        ok("user add carl", "pw\n");
+        ok(&format!("user create bert --password-file {password}"), "");
+        ok("user create carl", "pw\n");
         for user in ["anna", "bert", "carl"] {
             ok(
                 &format!("user authenticate {user} --password pw --api-key {KEY}"),
@@ -71,7 +71,7 @@ fn another_encoding_is_refused_with_the_position() {
     for line in [
         "check-config --config",
         "queue create q --on-enqueue",
-        "user add u --password-file",
+        "user create u --password-file",
     ] {
         let ran = broker.run(&format!("{line} {}", path.display()));
         let said = ran.err.contains("not UTF-8 at line 2, column 4");
@@ -84,7 +84,7 @@ fn suspicious_input_gets_a_warning() {
     let broker = Broker::start();
     broker.ok("queue create q");
     for (line, input, said) in [
-        ("user add anna", "pw \r\n", "ends with whitespace"),
+        ("user create anna", "pw \r\n", "ends with whitespace"),
         ("send q", "one\rtwo\r", "CR without LF"),
         ("amaquet", "# comment\rcounter.add n\r", "CR without LF"),
     ] {

@@ -42,7 +42,7 @@ fn fila_and_http_commands_use_tls() {
     let amaquet = format!("--amaquet {}", broker.address("amaquet tls"));
     for line in [
         format!("queue create q {fila} --ca ca.pem"),
-        format!("--ca ca.pem queue inspect q {fila} {http}"),
+        format!("--ca ca.pem queue show q {fila} {http}"),
         format!("queue explain q --ca ca.pem {http}"),
         format!("queue list {fila} --ca ca.pem --server-name localhost"),
         format!("amaquet server.ping {amaquet} --ca ca.pem"),
@@ -88,8 +88,8 @@ fn a_url_cannot_bypass_tls_or_client_certificates() {
     for line in [
         "key create k",
         "key list",
-        "acl set k1 --none",
-        "acl get k1",
+        "acl update k1 --none",
+        "acl show k1",
         "key revoke k1",
     ] {
         let ran = files.run(&format!("{line} {plain}"));

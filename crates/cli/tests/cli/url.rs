@@ -23,12 +23,12 @@ const IN_VHOST: &str = "\
     queue declare plain => declared
     send q first second
     queue list => plain
-    queue inspect q => q.dlq
+    queue show q => q.dlq
     queue explain q => 2 ready
     queue pause q --for 10m => paused q
     queue explain q => [paused]
     queue resume q => not paused
-    queue limit q --fairness-key a 2 --weight 3 => updated
+    queue limit q --tenant a 2 --weight 3 => updated
     tenant pause a => paused
     tenant show a => limit 2, weight 3
     tenant list q --by wait => (none)
@@ -74,13 +74,13 @@ const IN_VHOST: &str = "\
     exchange delete x
     config create old 1
     config update old 2
-    config unset old
+    config delete old
     config show old => exit 3: not set
     config set tier gold
-    config get tier => gold
+    config show tier => gold
     config list => tier
     throttle list => api
-    throttle stats api => busy
+    throttle show api => busy
     throttle bucket api
     throttle limit api 5/1s => 5 in 1s
     throttle overrides => api
@@ -92,7 +92,7 @@ const IN_VHOST: &str = "\
     policy set cap ^plain$ --max-length 1 => plain
     policy list => cap
     policy show cap => plain
-    policy clear cap
+    policy delete cap
     top --count 1 => busy
     bench --messages 1
     demo --duration 1ms
@@ -104,16 +104,16 @@ const IN_BROKER: &str = "\
     key list => worker
     key update k2 --grant admin:jobs
     key show k2 => admin:jobs
-    acl set k2 produce:mail
-    acl get k2 => mail
+    acl update k2 produce:mail
+    acl show k2 => mail
     key revoke k2
-    acl get k2 => exit 3: k2
+    acl show k2 => exit 3: k2
     vhost create other
     vhost show other => other
     vhost add other
     vhost update other --description second
     vhost list => second
-    user add bert --password one
+    user create bert --password one
     user set-password bert --password two
     user update bert --tag management
     user show bert => management
@@ -135,7 +135,7 @@ const IN_BROKER: &str = "\
     quota set user bert --max-connections 7
     quota show user bert => 7
     quota list => bert
-    quota clear user bert
+    quota delete user bert
     connection show none => exit 3: none
     connection close none --yes => exit 3: none
     definitions import empty.json --vhost other
@@ -278,7 +278,7 @@ impl Tunnel {
             other: Mock::start(),
             directory,
         };
-        tunnel.admin("user add an@na --tag administrator --password s3cret:/@%ü");
+        tunnel.admin("user create an@na --tag administrator --password s3cret:/@%ü");
         tunnel.admin("vhost add shop");
         tunnel
     }

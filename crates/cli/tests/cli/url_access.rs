@@ -13,7 +13,7 @@ const COMMANDS: [&str; 3] = ["send q x", "exchange declare x", "amaquet server.p
 #[test]
 fn a_user_has_its_permissions_and_tags() {
     let tunnel = Tunnel::start(&[]);
-    let setup = "user add bert --password s3cret
+    let setup = "user create bert --password s3cret
         permission set bert ^own ^own ^own
         queue create other
         amaquet value.set other-value 1
@@ -36,7 +36,7 @@ fn a_user_has_its_permissions_and_tags() {
         send own x => exit 1: amq.default
         consume other --ack --count 1 => exit 1: Forbidden
         config list => exit 1: administrator
-        throttle stats api => exit 1: permission
+        throttle show api => exit 1: permission
         key list => exit 1: permission
         amaquet value.set own-value 2
         amaquet value.get other-value => exit 1: FORBIDDEN
@@ -46,7 +46,7 @@ fn a_user_has_its_permissions_and_tags() {
         amaquet pubsub.publish own-events b x => exit 1: FORBIDDEN";
     tunnel.script(&bert, with_tag);
     tunnel.admin("user set-tags bert monitoring");
-    tunnel.script(&bert, "throttle stats api => exit 3: api");
+    tunnel.script(&bert, "throttle show api => exit 3: api");
     tunnel.admin("user set-tags bert impersonator");
     tunnel.admin("permission set bert ^own ^amq.default$ ^own");
     tunnel.script(
@@ -59,7 +59,7 @@ fn a_user_has_its_permissions_and_tags() {
 fn a_command_ends_when_its_login_loses_access() {
     let tunnel = Tunnel::start(&[]);
     tunnel.admin("queue create q");
-    tunnel.admin("user add bert --tag management --password s3cret");
+    tunnel.admin("user create bert --tag management --password s3cret");
     let key = tunnel.admin("key create worker");
     let (user, key) = (
         tunnel.url("bert:s3cret"),
@@ -68,11 +68,11 @@ fn a_command_ends_when_its_login_loses_access() {
     for (flags, change, closes) in [
         (&user, "permission set bert ^$ ^$ ^$", false),
         (&user, "user set-password bert --password new", true),
-        (&key, "acl set k2 produce:a", false),
+        (&key, "acl update k2 produce:a", false),
         (&key, "key revoke k2", true),
     ] {
         tunnel.admin("permission set bert .* .* .*");
-        tunnel.admin("acl set k2 produce:*,consume:*,admin:*");
+        tunnel.admin("acl update k2 produce:*,consume:*,admin:*");
         let mut all = vec![tunnel.consumer(flags, "consume q --ack")];
         all.push(Running::start(
             tunnel.command(flags, "amaquet subscribe amq.topic news"),

@@ -24,7 +24,7 @@ fn refusal(broker: &Broker, user: &str, password: &str) -> String {
 #[test]
 fn permissions_apply_at_once_and_deleted_users_are_disconnected() {
     let broker = Broker::start();
-    broker.ok_with("user add anna --tag monitoring", "pw-of-anna\n");
+    broker.ok_with("user create anna --tag monitoring", "pw-of-anna\n");
     let text = open(&broker, "anna", "pw-of-anna").err().unwrap();
     assert!(
         text.replace('\\', "")
@@ -57,7 +57,7 @@ fn permissions_apply_at_once_and_deleted_users_are_disconnected() {
 fn users_survive_a_kill_and_guest_does_not_come_back() {
     let mut broker = Broker::start();
     open(&broker, "guest", "guest").unwrap();
-    broker.ok_with("user add anna --tag administrator", "first-pw\n");
+    broker.ok_with("user create anna --tag administrator", "first-pw\n");
     broker.ok("permission set anna .* .* .*");
     broker.ok("topic-permission set anna amq.topic ^{username} .*");
     let mut anna = open(&broker, "anna", "first-pw").unwrap();
@@ -137,7 +137,7 @@ fn with_auth_enabled_users_and_keys_log_in_but_guest_does_not() {
     let as_root = |line: &str| broker.ok(&format!("{line} --api-key {root}"));
     let refused = broker.run("user list");
     assert!(refused.err.contains("API key"), "{refused:?}");
-    as_root("user add anna --password pw-of-anna");
+    as_root("user create anna --password pw-of-anna");
     as_root("permission set anna .* .* .*");
     open(&broker, "anna", "pw-of-anna").unwrap();
 
@@ -163,8 +163,8 @@ fn with_auth_enabled_users_and_keys_log_in_but_guest_does_not() {
 #[test]
 fn invalid_user_commands_suggest_a_fix() {
     let broker = Broker::start();
-    broker.ok_with("user add anna", "pw\n");
-    let twice = run_with(&broker, "user add anna", "pw2\n");
+    broker.ok_with("user create anna", "pw\n");
+    let twice = run_with(&broker, "user create anna", "pw2\n");
     assert!(twice.err.contains("user update"), "{twice:?}");
     for (line, says) in [
         ("permission set anna ( .* .*", "unclosed group"),
@@ -181,7 +181,7 @@ fn invalid_user_commands_suggest_a_fix() {
         let ran = broker.run(line);
         assert!(ran.code != 0 && ran.err.contains(says), "{line}: {ran:?}");
     }
-    let empty = run_with(&broker, "user add berta", "\n");
+    let empty = run_with(&broker, "user create berta", "\n");
     assert!(empty.err.contains("password is empty"), "{empty:?}");
 }
 
@@ -357,7 +357,7 @@ fn rabbitmq_definitions_can_be_imported_repeatedly() {
 fn the_setting_that_the_warning_names_leaves_an_administrator() {
     let broker = Broker::start();
     assert_eq!(broker.run("health").err, "");
-    let added = run_with(&broker, "user add anna", "pw\n");
+    let added = run_with(&broker, "user create anna", "pw\n");
     broker.ok("user delete guest --yes");
     for ran in [added, broker.run("health")] {
         assert_eq!(ran.code, 0, "{ran:?}");
@@ -421,7 +421,7 @@ fn amqp_logins_are_counted() {
 #[test]
 fn well_known_tags_are_stored_in_lower_case() {
     let broker = Broker::start();
-    broker.ok("user add anna --no-password --tag Administrator,Team");
+    broker.ok("user create anna --no-password --tag Administrator,Team");
     let tags = || broker.json("user list")[0]["tags"].clone();
     assert!(tags().as_array().unwrap().contains(&json!("administrator")));
     assert!(tags().as_array().unwrap().contains(&json!("Team")));
@@ -432,10 +432,10 @@ fn well_known_tags_are_stored_in_lower_case() {
 #[test]
 fn a_flag_is_not_taken_for_a_password() {
     let broker = Broker::start();
-    let ran = broker.run("user add anna --password --s3cret");
+    let ran = broker.run("user create anna --password --s3cret");
     assert_eq!(ran.code, 2, "{ran:?}");
     assert!(ran.err.contains("--password=...") && !ran.err.contains("s3cret"));
-    broker.ok("user add anna --password=--s3cret");
+    broker.ok("user create anna --password=--s3cret");
     broker.ok_with("user authenticate anna", "--s3cret");
 }
 

@@ -290,16 +290,16 @@ fn commands_on_queues_take_a_virtual_host() {
     shop.declare("jobs").unwrap();
     let depth = |line: &str| broker.json(line)["counts"]["depth"].clone();
     for (vhost, messages) in [("/", 2), ("shop", 0)] {
-        for command in ["inspect", "explain"] {
+        for command in ["show", "explain"] {
             let line = format!("queue {command} jobs --vhost {vhost}");
             assert_eq!(depth(&line), json!(messages), "{line}");
         }
     }
-    assert_eq!(depth("queue inspect jobs"), json!(2));
+    assert_eq!(depth("queue show jobs"), json!(2));
     let purged = broker.json("queue purge jobs --vhost shop --yes");
     assert_eq!(purged["purged"], 0);
     broker.ok("queue delete jobs --vhost shop --yes");
-    let ran = broker.run("queue inspect jobs --vhost shop");
+    let ran = broker.run("queue show jobs --vhost shop");
     assert_ne!(ran.code, 0, "{ran:?}");
     assert_eq!(depth("queue explain jobs"), json!(2));
 }
@@ -312,7 +312,7 @@ fn fila_serves_the_configured_virtual_host() {
     assert_eq!(broker.ok("consume orders --ack --raw --count 1"), "one\n");
     assert!(broker.ok("queue list").contains("orders.dlq"));
     assert_eq!(broker.json("queue list --vhost /"), json!([]));
-    for line in ["queue inspect orders", "queue inspect orders --vhost shop"] {
+    for line in ["queue show orders", "queue show orders --vhost shop"] {
         let counts = &broker.json(line)["counts"];
         assert_eq!(
             (&counts["depth"], &counts["in_flight"]),
@@ -336,7 +336,7 @@ fn throttles_are_shown_in_any_virtual_host() {
     let mut worker = worker.stdout(Stdio::piped()).spawn().unwrap();
     let delivered = worker.stdout.as_mut().unwrap().read_exact(&mut [0]);
     let shown =
-        ["inspect", "explain"].map(|it| broker.run(&format!("queue {it} orders --vhost shop")));
+        ["show", "explain"].map(|it| broker.run(&format!("queue {it} orders --vhost shop")));
     worker.kill().unwrap();
     worker.wait().unwrap();
     delivered.unwrap();

@@ -77,7 +77,7 @@ fn fill(node: &Broker, groups: usize) -> Vec<(String, u64)> {
 
 fn depth(node: &Broker, queue: &str) -> Value {
     wait_for("a queue to answer", || {
-        let ran = node.run(&format!("queue inspect {queue} --json"));
+        let ran = node.run(&format!("queue show {queue} --json"));
         let details: Value = serde_json::from_str(&ran.out).ok()?;
         (ran.code == 0).then(|| details["counts"]["depth"].clone())
     })
@@ -184,7 +184,7 @@ fn a_backup_of_three_shards_restores_to_one() {
     let queues = fill(&broker, 3);
     broker.ok("config set region eu");
     let restored = back_up_and_restore(&broker);
-    assert_eq!(restored.ok("config get region").trim(), "eu");
+    assert_eq!(restored.ok("config show region").trim(), "eu");
     queues.iter().for_each(|it| assert_whole(&restored, &it.0));
 }
 

@@ -17,7 +17,7 @@ fn store(node: &Broker) {
         "queue create kept",
         "queue create gone",
         "send kept first",
-        "send gone --header name=secret-header --fairness-key secret-tenant secret-payload",
+        "send gone --header name=secret-header --tenant secret-tenant secret-payload",
         "schedule set gone report --cron @yearly secret-schedule",
     ] {
         node.ok(line);

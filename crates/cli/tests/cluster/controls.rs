@@ -43,11 +43,11 @@ fn assert_controls(node: &Broker) {
 /// Leaves the queue as it was. A message that returns changes the counts of [`assert_controls`].
 fn send_and_cancel(cluster: &Cluster, index: usize) {
     let node = cluster.node(index);
-    let id = cluster.retry(index, "send q --fairness-key gone --delay 1h x");
-    cluster.retry(index, "send q --fairness-key gone y z");
+    let id = cluster.retry(index, "send q --tenant gone --delay 1h x");
+    cluster.retry(index, "send q --tenant gone y z");
     node.ok(&format!("message release q {id}"));
     node.ok(&format!("message cancel q {id}"));
-    let job = node.json("queue remove q --fairness-key gone --yes");
+    let job = node.json("queue remove q --tenant gone --yes");
     assert_eq!(job["removed"], 2);
     for node in cluster.running().map(|it| cluster.node(it)) {
         let path = format!(
@@ -80,11 +80,11 @@ fn controls_survive_a_move_a_killed_leader_and_a_backup() {
         "send q --idempotency-key purged x",
         "queue purge q --yes",
         "queue pause q",
-        "queue limit q --fairness-key a 1",
-        "queue pause q --fairness-key b --for 1h",
-        "queue pause q --fairness-key c",
-        "send q --fairness-key a x y",
-        "send q --fairness-key b x y",
+        "queue limit q --tenant a 1",
+        "queue pause q --tenant b --for 1h",
+        "queue pause q --tenant c",
+        "send q --tenant a x y",
+        "send q --tenant b x y",
     ] {
         cluster.retry(0, line);
     }
@@ -97,7 +97,7 @@ fn controls_survive_a_move_a_killed_leader_and_a_backup() {
         cluster.retry(0, &format!("cluster move q {}", cluster.id(target)));
         assert_ne!(group(), before);
         if target != first {
-            cluster.retry(0, "queue resume q --fairness-key c");
+            cluster.retry(0, "queue resume q --tenant c");
         }
         cluster
             .running()

@@ -150,7 +150,7 @@ fn a_meta_leader_that_finds_damage_is_rebuilt() {
     wait_for("the body", || {
         cluster
             .node(0)
-            .ok("queue peek orders --count 100")
+            .ok("queue peek orders --limit 100")
             .contains(BODY)
             .then_some(())
     });

@@ -58,7 +58,7 @@ impl Holder {
         self.consumer.ack(&self.held);
         self.consumer.ack(&next);
         wait_for("the acks", || {
-            let stats = cluster.node(index).json("queue inspect work")["counts"].take();
+            let stats = cluster.node(index).json("queue show work")["counts"].take();
             (stats["depth"] == 0 && stats["in_flight"] == 0).then_some(())
         });
     }

@@ -14,7 +14,7 @@ fn store(node: &Broker) {
 }
 
 fn assert_stored(node: &Broker) {
-    assert_eq!(node.json("queue inspect orders")["counts"]["depth"], 1);
+    assert_eq!(node.json("queue show orders")["counts"]["depth"], 1);
 }
 
 #[test]

@@ -30,7 +30,7 @@ fn group_of(node: &Broker, queue: &str) -> u64 {
 }
 
 fn depth(node: &Broker, queue: &str) -> Value {
-    node.json(&format!("queue inspect {queue}"))["counts"]["depth"].take()
+    node.json(&format!("queue show {queue}"))["counts"]["depth"].take()
 }
 
 /// Declares the queues `q0`, `q1` and `q2`, each in a group of its own.

@@ -12,7 +12,7 @@ fn a_tenant_cancels_running_jobs_while_every_node_runs_another_tenants_removal()
     let mut cluster = Cluster::start();
     backup::wait_until_settled(cluster.node(0), 3);
     cluster.retry(0, "queue create q");
-    let send = "send q --fairness-key slow --delay 1h";
+    let send = "send q --tenant slow --delay 1h";
     cluster.node(0).ok_with(send, &"x\n".repeat(500));
     let mut worker = amqp(&cluster, 0);
     worker.consume("q", false).unwrap();
@@ -22,10 +22,10 @@ fn a_tenant_cancels_running_jobs_while_every_node_runs_another_tenants_removal()
         let body = r#"{"filter": {"fairness_key": "slow"}, "rate": 1}"#;
         let slow = http::send(node.address("http"), &request, header, body);
         assert_eq!(slow.status, 201, "{slow:?}");
-        node.ok("send q --fairness-key fast x");
+        node.ok("send q --tenant fast x");
         worker.delivery().unwrap();
         for (flag, counts) in [("", [0, 1]), ("--force", [1, 0])] {
-            let job = node.json(&format!("queue remove q --fairness-key fast -y {flag}"));
+            let job = node.json(&format!("queue remove q --tenant fast -y {flag}"));
             assert_eq!([&job["removed"], &job["skipped"]], counts);
         }
     }

@@ -23,7 +23,7 @@ fn every_node_shows_a_tenant_and_removes_it_after_a_failover() {
     backup::wait_until_settled(cluster.node(0), 3);
     for queue in QUEUES {
         for line in [
-            "queue create Q --if-absent --max-attempts 1 --fairness-key tenant",
+            "queue create Q --if-absent --max-attempts 1 --tenant-header tenant",
             "send Q dead --header tenant=acme --idempotency-key dead-Q",
             "consume Q --count 1 --exec false",
             "send Q waits --header tenant=acme --idempotency-key waits",

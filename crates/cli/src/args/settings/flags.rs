@@ -111,11 +111,12 @@ impl<S: Scope> SettingFlags<S> {
 
     fn flag(setting: Setting) -> Arg {
         let (spec, is_policy) = (setting.spec(), S::IS_POLICY);
+        let name = setting.shown_name();
         // The flag's value has a unit of its own.
-        let long = setting.shown_name().trim_end_matches("-ms");
+        let long = name.trim_end_matches("-ms");
         let arg = Arg::new(spec.name)
             .long(long)
-            .aliases((long != spec.name).then_some(spec.name))
+            .aliases((long != name).then_some(name))
             .visible_aliases(
                 ALIASES
                     .iter()
@@ -281,7 +282,7 @@ mod tests {
                 json!({"dead-letter-queue": false}),
             ),
             ("--dead-letter-queue 1", json!({"dead-letter-queue": "1"})),
-            ("--fairness-key header:a", json!({"fairness-key": "a"})),
+            ("--tenant-header header:a", json!({"fairness-key": "a"})),
             ("--tenant-header a", json!({"fairness-key": "a"})),
             ("--dedup-key payload", json!({"dedup-key": ["payload"]})),
             (

@@ -76,7 +76,7 @@ const fn hint(code: ErrorCode) -> Option<&'static str> {
             "the broker runs a different version; server.commands lists the commands it supports"
         }
         ErrorCode::Unauthenticated => "pass an API key with --api-key-file FILE or TANDA_API_KEY",
-        ErrorCode::Forbidden => "a superadmin can grant permissions with `tanda acl set`",
+        ErrorCode::Forbidden => "a superadmin can grant permissions with `tanda acl update`",
         ErrorCode::WrongType => "key.kind tells you the type of a key",
         ErrorCode::Overloaded => "try again in a moment",
         ErrorCode::Internal => "see the broker's log for the cause",

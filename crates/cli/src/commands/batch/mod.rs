@@ -38,7 +38,7 @@ pub(crate) struct Subject {
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     name: String,
     /// The tenant of the batch's jobs [default: none]
-    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
+    #[arg(long = "tenant", value_name = "TENANT")]
     fairness_key: Option<String>,
 }
 
@@ -62,7 +62,7 @@ pub(crate) struct ListArgs {
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     queue: String,
     /// Only the batches of this tenant
-    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
+    #[arg(long = "tenant", value_name = "TENANT")]
     fairness_key: Option<String>,
     /// Only the batches in this state
     #[arg(long, value_parser = ["open", "closed", "finished", "cancelled"])]

@@ -40,7 +40,7 @@ pub(crate) struct SendArgs {
     #[arg(long, value_name = "NAME=VALUE", value_parser = crate::input::messages::parse_header)]
     header: Vec<(String, String)>,
     /// Do not fail if a message is unroutable
-    #[arg(long, visible_alias = "maybe")]
+    #[arg(long)]
     allow_unroutable: bool,
     #[command(flatten)]
     lines: LineArgs,

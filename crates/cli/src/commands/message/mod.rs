@@ -55,7 +55,7 @@ pub(crate) struct MessageArgs {
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     idempotency_key: Option<String>,
     /// With --idempotency-key, for a queue whose dedup-key includes the tenant
-    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
+    #[arg(long = "tenant", value_name = "TENANT")]
     #[arg(requires = "idempotency_key")]
     #[arg(conflicts_with_all = ["id", "message_id"])]
     fairness_key: Option<String>,

@@ -35,7 +35,6 @@ pub(crate) enum PolicyCommand {
     /// Change a policy; keys and options that are not given keep their value.
     Update(Box<UpdateArgs>),
     /// Delete a policy.
-    #[command(visible_alias = "clear")]
     Delete(ClearArgs),
     /// Create a policy, or replace it as a whole.
     Set(Box<SetArgs>),

@@ -18,7 +18,7 @@ pub(crate) struct Subject {
     /// Queue or dead-letter queue name
     name: String,
     /// Act only on this tenant; '' selects the jobs without one
-    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
+    #[arg(long = "tenant", value_name = "TENANT")]
     fairness_key: Option<String>,
 }
 
@@ -42,7 +42,7 @@ pub(crate) struct LimitArgs {
     #[arg(value_parser = Override::parse, required_unless_present = "weight")]
     limit: Option<Override>,
     /// The tenant; '' selects the jobs without one
-    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
+    #[arg(long = "tenant", value_name = "TENANT")]
     fairness_key: String,
     /// The tenant's weight; `none` restores the weight of its jobs
     #[arg(long, value_parser = Override::parse)]

@@ -33,7 +33,6 @@ pub(crate) enum QueueCommand {
     /// List the queues with their counts.
     List(list::ListArgs),
     /// Show a queue's problems, counts, settings and tenants.
-    #[command(visible_alias = "inspect")]
     Show(show::ShowArgs),
     /// Show jobs without consuming or changing them.
     Peek(peek::PeekArgs),

@@ -20,7 +20,7 @@ pub(crate) struct PeekArgs {
     name: String,
     /// Show at most this many jobs
     #[arg(
-        long = "limit", alias = "count", value_name = "N", default_value_t = 10,
+        long = "limit", value_name = "N", default_value_t = 10,
         value_parser = clap::value_parser!(u64).range(1..),
     )]
     count: u64,

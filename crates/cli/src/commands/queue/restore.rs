@@ -44,7 +44,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "QUEUE")]
     into: Option<String>,
     /// Restore only the jobs of this tenant
-    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
+    #[arg(long = "tenant", value_name = "TENANT")]
     fairness_key: Option<String>,
     /// Also restore the jobs that have completed or were sent again
     #[arg(long)]

@@ -49,7 +49,7 @@ pub(crate) struct ListArgs {
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     queue: String,
     /// Only the schedules of this tenant
-    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
+    #[arg(long = "tenant", value_name = "TENANT")]
     fairness_key: Option<String>,
     /// Only the schedules that have missed an occurrence
     #[arg(long)]

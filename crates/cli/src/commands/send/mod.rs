@@ -42,7 +42,7 @@ pub(crate) struct SendArgs {
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_header)]
     header: Vec<(String, String)>,
     /// The tenant that the job belongs to; tenants take turns
-    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
+    #[arg(long = "tenant", value_name = "TENANT")]
     fairness_key: Option<String>,
     /// The tenant's share relative to other tenants [broker's default: 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]

@@ -26,7 +26,6 @@ pub(crate) enum ThrottleCommand {
     /// List the throttles of consumers, queues and policies.
     List(Selection),
     /// Show a throttle and the buckets with the most throttled jobs.
-    #[command(visible_alias = "stats")]
     Show(show::ShowArgs),
     /// Show one bucket of a throttle.
     Bucket(bucket::BucketArgs),

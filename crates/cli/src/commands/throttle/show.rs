@@ -19,7 +19,7 @@ pub(crate) struct ShowArgs {
     /// Throttle name, as `tanda throttle list` shows it
     name: String,
     /// Number of buckets to show, those with the most throttled jobs first
-    #[arg(long = "limit", alias = "top", value_name = "N", default_value_t = 10)]
+    #[arg(long = "limit", value_name = "N", default_value_t = 10)]
     top: u32,
 }
 

@@ -23,7 +23,6 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
     /// Create a user; grant permissions with `tanda permission set`.
-    #[command(visible_alias = "add")]
     #[command(after_help = "\
 The command prompts for the password, or reads it from standard input if that is not a terminal:
   tanda user create anna --tag monitoring < anna.password")]

@@ -76,7 +76,7 @@ fn every_line_of_the_json_log_is_an_object() {
     };
     let home = Home::new();
     let broker = home.serve("--log-format json", &[]);
-    let added = broker.run(LOCAL, "user add a\"\\\u{202e} --password s3cret");
+    let added = broker.run(LOCAL, "user create a\"\\\u{202e} --password s3cret");
     assert_eq!(added.code, 0, "{added:?}");
     broker.stop(Signal::TERM);
     let (log, lines) = (home.log(), parse(&home.log()));

@@ -12,7 +12,7 @@ fn codes(broker: &Broker, arguments: &str) -> Vec<String> {
 #[test]
 fn a_pause_is_the_only_finding_and_its_advice_ends_it() {
     let broker = Broker::start();
-    let key = "--fairness-key=-a'`false`";
+    let key = "--tenant=-a'`false`";
     for (queue, flag) in [("whole", "--for=1h"), ("key", key)] {
         broker.ok(&format!("queue create {queue}"));
         broker.ok(&format!("queue pause {queue} {flag}"));
@@ -40,7 +40,7 @@ fn a_pause_is_the_only_finding_and_its_advice_ends_it() {
 fn a_message_that_is_not_ready_names_the_pause_of_its_own_key_once() {
     let broker = Broker::start();
     broker.ok("queue create q --ordering-key header:group");
-    broker.ok("queue pause q --fairness-key a");
+    broker.ok("queue pause q --tenant a");
     for (flags, pauses) in [
         ("a --header group=1 --delay 1h", 1),
         ("b --header group=2 --delay 1h", 0),
@@ -48,7 +48,7 @@ fn a_message_that_is_not_ready_names_the_pause_of_its_own_key_once() {
         ("a --header group=3", 1),
         ("a --header group=3", 1),
     ] {
-        let id = broker.ok(&format!("send q x --fairness-key {flags}"));
+        let id = broker.ok(&format!("send q x --tenant {flags}"));
         let codes = codes(&broker, &format!("q {id}"));
         assert_eq!(
             codes.iter().filter(|it| *it == "paused").count(),
@@ -79,8 +79,8 @@ fn each_limit_is_named_instead_of_the_consumers() {
         ),
     ] {
         broker.ok(&format!("queue create {queue} --{setting}"));
-        broker.ok(&format!("queue limit {queue} --fairness-key own 1"));
-        let ids = broker.ok(&format!("send {queue} --fairness-key {key} x y"));
+        broker.ok(&format!("queue limit {queue} --tenant own 1"));
+        let ids = broker.ok(&format!("send {queue} --tenant {key} x y"));
         consume(&mut peer, queue, queue);
         finding(&broker, queue, "in_flight_limit", &[text]);
         assert_eq!(codes(&broker, queue), ["in_flight_limit", "in_flight"]);

@@ -128,9 +128,9 @@ fn advice_runs_for_any_name_and_removes_no_message() {
 fn content_and_connections_are_hidden_from_a_caller_without_permission() {
     let broker = Broker::start_with(temp_path(), &["--auth-bootstrap-apikey", KEY]);
     for line in [
-        "user add worker --password pw --tag management",
+        "user create worker --password pw --tag management",
         "permission set worker .* .* .*",
-        "user add owner --password pw --tag management",
+        "user create owner --password pw --tag management",
         "permission set owner .* .* ^$",
         "queue create q --ordering-key header:account --max-attempts 1",
         "send q --header account=hidden-1 a b c",

@@ -9,7 +9,7 @@ use super::{Broker, consume, declare, file, finding, follow_advice, peer};
 fn an_ordering_group_is_named_with_its_key_and_holder() {
     let broker = Broker::start();
     broker.ok("queue create q --ordering-key header:account,fairness-key");
-    let ids = broker.ok("send q --header account=a7 --fairness-key eu a b c");
+    let ids = broker.ok("send q --header account=a7 --tenant eu a b c");
     let ids: Vec<_> = ids.lines().collect();
     let mut peer = peer(&broker);
     consume(&mut peer, "q", "holder");

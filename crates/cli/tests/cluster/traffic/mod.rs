@@ -143,7 +143,7 @@ impl Traffic {
         }
         for queue in queues() {
             wait_for(&format!("the queue {queue} to be empty"), || {
-                let details = cluster.retry(0, &format!("queue inspect {queue} --json"));
+                let details = cluster.retry(0, &format!("queue show {queue} --json"));
                 let details: serde_json::Value = serde_json::from_str(&details).unwrap();
                 let counts = &details["counts"];
                 (counts["depth"] == 0 && counts["in_flight"] == 0).then_some(())

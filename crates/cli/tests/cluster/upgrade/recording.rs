@@ -86,7 +86,7 @@ impl Recording {
             self.cluster.retry(2, &line);
         }
         self.cluster.cut(1, Cut::Inbound);
-        self.cluster.retry(2, "queue inspect amqp");
+        self.cluster.retry(2, "queue show amqp");
         self.cluster.heal();
         for stop in [Cluster::kill, |it: &mut Cluster, index| {
             assert!(it.terminate(index).success())

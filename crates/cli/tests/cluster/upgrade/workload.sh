@@ -25,7 +25,7 @@ for _ in first again; do
     tanda queue create keyed --ordering-key header:t --dedup-key payload --durability fast
     tanda queue create broken --on-enqueue "$dir/broken.lua"
     tanda vhost add shop --description text --tags a,b --default-queue-type quorum
-    tanda user add ada --tag monitoring --password lovelace
+    tanda user create ada --tag monitoring --password lovelace
 done
 tanda queue create parked --on-enqueue "$dir/enqueue.lua" --script-failure park --backoff fixed \
     --ordering-key fairness-key,attribute:a --missing-ordering-key unordered \
@@ -41,7 +41,7 @@ tanda quota set vhost / --max-stored-bytes 1GB
 tanda quota set vhost shop --max-queues 1
 for queue in jobs keyed parked missing; do
     tanda queue declare "$queue" --vhost shop
-    tanda send "$queue" a b c d e f a --header t=a --fairness-key a --weight 2
+    tanda send "$queue" a b c d e f a --header t=a --tenant a --weight 2
     tanda send "$queue" g --header t=b --delay 1h --idempotency-key g
     tanda send "$queue" h
     tanda queue update "$queue" --max-attempts 1 --on-failure "$dir/failure.lua"
@@ -49,8 +49,8 @@ for queue in jobs keyed parked missing; do
     tanda consume "$queue" --ack --wait 3s --throttle 'api=1/1h;key=header:t' &
     tanda redrive "$queue" --count 1 --to moved
     tanda redrive "$queue"
-    for command in inspect peek explain; do tanda queue "$command" "$queue"; done
-    tanda throttle stats api
+    for command in show peek explain; do tanda queue "$command" "$queue"; done
+    tanda throttle show api
     tanda throttle bucket api a
     get api/consumers api/channels api/tanda/throttles "api/queues/%2F/$queue" \
         "api/tanda/vhosts/%2F/queues/$queue/consumers" "api/tanda/vhosts/%2F/queues/$queue/stats"
@@ -64,12 +64,12 @@ post api/tanda/vhosts/%2F/exchanges/amq.topic/route '{"routing_key":"a.b"}'
 for queue in renders missing; do
     tanda queue create renders --fairness time --max-in-flight-per-key 2 --history all
     tanda queue update "$queue" --message-ttl 1h --dead-letter-queue moved
-    tanda send "$queue" a b c --fairness-key a
+    tanda send "$queue" a b c --tenant a
     tanda send "$queue" d --delay 1h --idempotency-key d
-    tanda queue limit "$queue" --fairness-key a --weight 2
-    tanda queue pause "$queue" --fairness-key a
+    tanda queue limit "$queue" --tenant a --weight 2
+    tanda queue pause "$queue" --tenant a
     for command in show explain dead-letters; do tanda queue "$command" "$queue"; done
-    tanda queue resume "$queue" --fairness-key a
+    tanda queue resume "$queue" --tenant a
     message="api/tanda/queues/$queue/messages/d"
     post "$message/release?by=idempotency_key" '{}'
     get "$message?by=idempotency_key"
@@ -82,15 +82,15 @@ tanda throttle limit calls --bucket a 600/1m
 tanda throttle overrides
 for queue in pages missing; do
     for batch in closed cancelled; do
-        tanda send "$queue" a b --fairness-key a --header "upload=$batch" --header tokens=4
+        tanda send "$queue" a b --tenant a --header "upload=$batch" --header tokens=4
     done
-    tanda send "$queue" c --fairness-key a --idempotency-key c
-    tanda batch close "$queue" closed --fairness-key a --then moved final
+    tanda send "$queue" c --tenant a --idempotency-key c
+    tanda batch close "$queue" closed --tenant a --then moved final
     tanda consume "$queue" --ack --count 2 --wait 3s
-    tanda batch show "$queue" closed --fairness-key a
+    tanda batch show "$queue" closed --tenant a
     tanda batch list "$queue"
     tanda queue explain "$queue"
-    tanda batch cancel "$queue" cancelled --fairness-key a --yes
+    tanda batch cancel "$queue" cancelled --tenant a --yes
 done
 tanda tenant show a
 tanda tenant show a --idempotency-key c
@@ -101,7 +101,7 @@ tanda config set limit 1 --vhost shop
 tanda config delete limit --vhost shop
 get 'api/tanda/connection-losses?user=guest'
 tanda config set limit 1
-tanda config get limit
+tanda config show limit
 tanda vhost update shop --description other
 for state in parked stopped deciding dead_lettering redriving; do
     tanda queue peek jobs --state "$state"
@@ -126,8 +126,8 @@ for object in queue exchange config key policy vhost quota; do tanda "$object" l
 get api/overview api/nodes api/queues api/bindings api/tanda/node api/tanda/health metrics \
     api/exchanges/%2F/amq.topic api/queues/%2F/jobs/bindings api/policies/%2F/limits
 for _ in first again; do
-    tanda acl set "$key" 'consume:jobs'
-    tanda acl get "$key"
+    tanda acl update "$key" 'consume:jobs'
+    tanda acl show "$key"
     tanda key revoke "$key"
     tanda permission set ada a b c
     tanda permission clear ada
@@ -135,8 +135,8 @@ for _ in first again; do
     tanda topic-permission clear ada
     tanda user set-tags ada management
     tanda user delete ada --yes
-    tanda policy clear limits
-    tanda quota clear vhost /
+    tanda policy delete limits
+    tanda quota delete vhost /
     tanda vhost delete shop --yes
     tanda queue purge jobs --yes
     tanda queue delete jobs --yes
