@@ -1,16 +1,21 @@
 //! Configuration: precedence, error reports, and that the reference page is up to date.
 
-use tanda_runtime::config::{self, ConfigErrors, ConfiguredPassword, OPTIONS, Source, Sources};
+use tanda_runtime::config::{
+    self, ConfigErrors, ConfiguredPassword, OPTIONS, RabbitMqEnvironment, Source, Sources,
+};
 
 pub(crate) fn sources(file: &str, env: &[(&str, &str)], flags: &[(&str, &str)]) -> Sources {
     let owned = |pairs: &[(&str, &str)]| {
         let pair = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         pairs.iter().map(pair).collect()
     };
+    let env: Vec<_> = owned(env);
     Sources {
         file: Some(("tanda.toml".to_owned(), file.to_owned())),
-        env: owned(env),
         flags: owned(flags),
+        rabbitmq_environment: RabbitMqEnvironment::new(&env, false),
+        env,
+        ..Sources::default()
     }
 }
 

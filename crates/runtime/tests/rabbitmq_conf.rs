@@ -1,6 +1,6 @@
 //! RabbitMQ's configuration files: what applies, what warns, and what stops the start.
 
-use tanda_runtime::config::{Loaded, RabbitMqFiles, Source, load_with_rabbitmq};
+use tanda_runtime::config::{self, Loaded, RabbitMqEnvironment, RabbitMqFiles, Source};
 
 use crate::configuration::sources;
 
@@ -13,13 +13,14 @@ const VERIFY: &str = "ssl_options.cacertfile = /ca\nssl_options.verify = verify_
 
 /// Loads `text` as in the image. Returns the errors as one text.
 fn load(text: &str, env: &[(&str, &str)]) -> Result<Loaded, String> {
-    let files = RabbitMqFiles {
+    let mut sources = sources("", &[&[("TANDA_BIND", "::")], env].concat(), &[]);
+    sources.rabbitmq_environment = RabbitMqEnvironment::new(&sources.env, true);
+    sources.rabbitmq_files = RabbitMqFiles {
         files: vec![("rabbitmq.conf".to_owned(), text.to_owned())],
         memory_bytes: Some(1000 << 20),
         is_in_image: true,
     };
-    let env = [&[("TANDA_BIND", "::")], env].concat();
-    load_with_rabbitmq(&sources("", &env, &[]), &files).map_err(|it| it.to_string())
+    config::load(&sources).map_err(|it| it.to_string())
 }
 
 /// The options that the file sets, as `key=value`.

@@ -1,6 +1,6 @@
 //! RabbitMQ's variables, its Erlang terms, `rabbitmq-env.conf` and `enabled_plugins`.
 
-use tanda_runtime::config::{Loaded, RabbitMqEnvironment, RabbitMqFiles, load_in_environment};
+use tanda_runtime::config::{self, Loaded, RabbitMqEnvironment, RabbitMqFiles};
 
 use crate::{
     configuration::sources,
@@ -26,22 +26,22 @@ struct Image<'a> {
 impl Image<'_> {
     /// Returns the errors as one text. No message may have a secret.
     fn load(self) -> Result<Loaded, String> {
-        let sources = sources("", &[&[("TANDA_BIND", "::")], self.env].concat(), &[]);
+        let mut sources = sources("", &[&[("TANDA_BIND", "::")], self.env].concat(), &[]);
         let file = |name: &str, text: &str| (!text.is_empty()).then(|| (name.into(), text.into()));
         let files = [
             file("advanced.config", self.advanced),
             file("rabbitmq.conf", self.conf),
         ];
-        let files = RabbitMqFiles {
+        sources.rabbitmq_files = RabbitMqFiles {
             files: files.into_iter().flatten().collect(),
             memory_bytes: None,
             is_in_image: !self.is_outside,
         };
-        let mut environment = RabbitMqEnvironment::new(&sources.env, files.is_in_image);
+        let mut environment = RabbitMqEnvironment::new(&sources.env, !self.is_outside);
         environment.add_env_file("rabbitmq-env.conf", self.env_file);
         environment.plugins_file = file("enabled_plugins", self.plugins);
-        let loaded = load_in_environment(&sources, &files, &environment);
-        let loaded = loaded.map_err(|it| it.to_string());
+        sources.rabbitmq_environment = environment;
+        let loaded = config::load(&sources).map_err(|it| it.to_string());
         let messages = format!("{:?}", loaded.as_ref().map(|it| &it.warnings));
         assert!(!messages.contains("s3cret"), "{messages}");
         loaded

@@ -3,7 +3,7 @@
 use tanda_engine::OmittedKey;
 use tanda_model::Lsn;
 use tanda_node::{StreamHeader, StreamKind, StreamWriter};
-use tanda_runtime::recovery::restore::restore_and_list_omitted;
+use tanda_runtime::recovery::restore::restore;
 use tanda_test_support::TempDir;
 
 /// A record that creates a list in the default virtual host.
@@ -30,7 +30,7 @@ fn omitted_from(records: &[Vec<u8>]) -> Vec<OmittedKey> {
     records.iter().for_each(|it| writer.push(it, &mut backup));
     writer.finish(&mut backup);
     let dir = TempDir::new();
-    let restored = restore_and_list_omitted(backup.as_slice(), &dir.join("data"));
+    let restored = restore(backup.as_slice(), &dir.join("data"));
     restored.unwrap().1
 }
 

@@ -23,8 +23,6 @@ mod tls;
 // For the fuzz targets.
 pub use embedded::{Embedded, EmbeddedError};
 pub use huge_pages::defer_huge_pages;
-#[doc(hidden)]
-pub use run::run_with_notes;
 pub use run::{RunError, run};
 pub use server::{Server, StartError};
 pub use tanda_cluster::{RETIRING, Survivor};
@@ -46,9 +44,7 @@ pub use tanda_runtime::{
     recovery::{
         force_recover::{ForceRefused, force_recover},
         repair::{Inspection, RepairError, Verdict},
-        restore::{
-            OmittedKey, RestoreFailure, Restored, check_backup, restore, restore_and_list_omitted,
-        },
+        restore::{OmittedKey, RestoreFailure, Restored, check_backup, restore},
     },
     storage::{
         data_dir::{DataDir, DataDirError},

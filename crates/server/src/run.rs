@@ -42,20 +42,13 @@ pub enum RunError {
     Unfinished,
 }
 
-/// Runs a broker until SIGTERM or SIGINT. Prints one line per listener on standard output, then
-/// `ready in N ms`. Before that line, either signal ends the process with the exit code 0.
+/// Logs `notes`, and runs a broker until SIGTERM or SIGINT. Prints one line per listener on
+/// standard output, then `ready in N ms`. Before that line, either signal ends the process with the
+/// exit code 0.
 ///
 /// # Errors
 /// See [`RunError`]. If the log format is JSON, the error has also been logged.
-pub fn run(loaded: Loaded) -> Result<(), RunError> {
-    run_with_notes(loaded, &[])
-}
-
-/// Like [`run`], and first logs `notes`.
-///
-/// # Errors
-/// See [`run`].
-pub fn run_with_notes(loaded: Loaded, notes: &[String]) -> Result<(), RunError> {
+pub fn run(loaded: Loaded, notes: &[String]) -> Result<(), RunError> {
     let began = Instant::now();
     huge_pages::defer_huge_pages();
     let (level, format) = (loaded.config.log_level, loaded.config.log_format);

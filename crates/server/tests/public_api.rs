@@ -13,8 +13,7 @@ use tanda_server::{
         Loaded, LogFormat, LogLevel, OPTIONS, OptionSpec, Source, Sources, load, markdown,
         normalize_tag,
     },
-    defer_huge_pages, doctor, force_recover, link_codec, parse_definitions, restore,
-    restore_and_list_omitted, run,
+    defer_huge_pages, doctor, force_recover, link_codec, parse_definitions, restore, run,
     salvage::{
         AbsentQueue, BatchReport, Fault, FileReport, FileState, Salvaged, SegmentReport, Survey,
         record_kind,

@@ -6,10 +6,7 @@ use std::{
 };
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
-use tanda_server::config::{
-    self, ConfigErrors, Kind, Loaded, OPTIONS, OptionSpec, RabbitMqEnvironment, RabbitMqFiles,
-    Sources,
-};
+use tanda_server::config::{self, ConfigErrors, Kind, Loaded, OPTIONS, OptionSpec, Sources};
 
 use crate::{
     connect::variables,
@@ -64,39 +61,33 @@ impl ConfigArgs {
 
     /// Also returns lines for the log, which name RabbitMQ's files.
     pub(crate) fn load_with_notes(&self) -> Result<(Loaded, Vec<String>), ConfigArgsError> {
-        let (rabbitmq, environment) = self.read_rabbitmq_files()?;
-        let mut loaded = self.merge(&rabbitmq, &environment)?;
+        let sources = self.read_sources()?;
+        let mut loaded = config::load(&sources).map_err(ConfigArgsError::ConfigErrors)?;
         if image::is_in_image() {
-            volume::choose(&mut loaded, &environment).map_err(ConfigArgsError::Volume)?;
+            volume::choose(&mut loaded, &sources.rabbitmq_environment)
+                .map_err(ConfigArgsError::Volume)?;
         }
-        let paths = rabbitmq.files.iter().map(|it| &it.0);
+        let paths = sources.rabbitmq_files.files.iter().map(|it| &it.0);
         let notes = paths.map(|it| format!("read RabbitMQ's configuration {it}"));
         Ok((loaded, notes.collect()))
     }
 
     /// Like [`Self::load`], but does not look for the image's data directory.
     pub(crate) fn load_options(&self) -> Result<Loaded, ConfigArgsError> {
-        let (rabbitmq, environment) = self.read_rabbitmq_files()?;
-        self.merge(&rabbitmq, &environment)
+        config::load(&self.read_sources()?).map_err(ConfigArgsError::ConfigErrors)
     }
 
-    fn read_rabbitmq_files(&self) -> Result<(RabbitMqFiles, RabbitMqEnvironment), ConfigArgsError> {
-        config_files::read(self.rabbitmq_file.as_deref())
-            .map_err(|(path, source)| ConfigArgsError::File { path, source })
-    }
-
-    fn merge(
-        &self,
-        rabbitmq: &RabbitMqFiles,
-        environment: &RabbitMqEnvironment,
-    ) -> Result<Loaded, ConfigArgsError> {
-        let sources = Sources {
+    fn read_sources(&self) -> Result<Sources, ConfigArgsError> {
+        let (rabbitmq_files, rabbitmq_environment) =
+            config_files::read(self.rabbitmq_file.as_deref())
+                .map_err(|(path, source)| ConfigArgsError::File { path, source })?;
+        Ok(Sources {
             file: self.read_file()?,
             env: variables(),
             flags: self.flags.clone(),
-        };
-        config::load_in_environment(&sources, rabbitmq, environment)
-            .map_err(ConfigArgsError::ConfigErrors)
+            rabbitmq_files,
+            rabbitmq_environment,
+        })
     }
 
     fn read_file(&self) -> Result<Option<(String, String)>, ConfigArgsError> {

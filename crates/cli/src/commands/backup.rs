@@ -10,7 +10,7 @@ use std::{
 
 use clap::Args;
 use serde_json::json;
-use tanda_server::{OmittedKey, restore_and_list_omitted};
+use tanda_server::OmittedKey;
 
 use crate::{
     connect::{Target, credentials::UnusedKeyArgs},
@@ -156,7 +156,7 @@ pub(crate) fn restore(args: &RestoreArgs, json: bool) -> Result<(), Failure> {
         let failed = |error| Failure::io(format!("open {}", args.file.display()), error);
         Box::new(File::open(&args.file).map_err(failed)?)
     };
-    let (restored, omitted) = restore_and_list_omitted(BufReader::new(file), &args.data_dir)
+    let (restored, omitted) = tanda_server::restore(BufReader::new(file), &args.data_dir)
         .map_err(|error| Failure::Refused(error.to_string()))?;
     let mut omitted_keys = Vec::new();
     for OmittedKey { vhost, name } in omitted {

@@ -15,7 +15,7 @@ pub(crate) fn run(args: &ConfigArgs) -> ExitCode {
         }
     };
     let format = loaded.config.log_format;
-    match tanda_server::run_with_notes(loaded, &notes) {
+    match tanda_server::run(loaded, &notes) {
         Ok(()) => ExitCode::SUCCESS,
         // The log has the error, and a line of text would break its reader.
         Err(_) if format == LogFormat::Json => ExitCode::FAILURE,

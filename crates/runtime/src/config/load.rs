@@ -76,10 +76,14 @@ impl std::error::Error for ConfigErrors {}
 pub struct Sources {
     /// The file's path and text.
     pub file: Option<(String, String)>,
-    /// Environment variables; the options use `TANDA_*` and RabbitMQ's server variables.
+    /// Environment variables.
     pub env: Vec<(String, String)>,
     /// Flags, as option key and value.
     pub flags: Vec<(String, String)>,
+    /// RabbitMQ's configuration files, which have the lowest precedence.
+    pub rabbitmq_files: RabbitMqFiles,
+    /// RabbitMQ's variables, from `env` and `rabbitmq-env.conf`.
+    pub rabbitmq_environment: RabbitMqEnvironment,
 }
 
 /// A resolved configuration and the source of each value.
@@ -158,30 +162,6 @@ fn out_of_range<T: Setting>(value: &T, range: Option<(&str, &str)>) -> Option<St
 /// # Errors
 /// Returns all errors at once.
 pub fn load(sources: &Sources) -> Result<Loaded, ConfigErrors> {
-    load_with_rabbitmq(sources, &RabbitMqFiles::default())
-}
-
-/// Like [`load`], with RabbitMQ's files below all other sources.
-///
-/// # Errors
-/// Returns all errors at once.
-pub fn load_with_rabbitmq(
-    sources: &Sources,
-    rabbitmq: &RabbitMqFiles,
-) -> Result<Loaded, ConfigErrors> {
-    let environment = RabbitMqEnvironment::new(&sources.env, rabbitmq.is_in_image);
-    load_in_environment(sources, rabbitmq, &environment)
-}
-
-/// Like [`load_with_rabbitmq`], for an environment to which files have been added.
-///
-/// # Errors
-/// Returns all errors at once.
-pub fn load_in_environment(
-    sources: &Sources,
-    rabbitmq: &RabbitMqFiles,
-    environment: &RabbitMqEnvironment,
-) -> Result<Loaded, ConfigErrors> {
     let mut layers = Layers::default();
     let mut mistakes = Vec::new();
     let mut warnings = Vec::new();
@@ -202,6 +182,8 @@ pub fn load_in_environment(
     }
     address::resolve_urls(&mut layers, &file, &mut mistakes, &mut warnings);
     let mut user_errors = Vec::new();
+    let rabbitmq = &sources.rabbitmq_files;
+    let environment = &sources.rabbitmq_environment;
     let env = environment.complete(&sources.env);
     layers.default_user = default_user::read(&env, &mut user_errors, &mut warnings);
     if !rabbitmq.apply(&env, environment, &mut layers, &mut mistakes, &mut warnings) {

@@ -32,14 +32,11 @@ pub use document::markdown;
 pub use load::{ConfigError, ConfigErrors, Loaded, Source, Sources, load};
 pub use networks::Networks;
 pub use options::{Config, OPTIONS, OptionSpec};
+#[doc(hidden)]
+pub use rabbitmq::{RabbitMqEnvironment, RabbitMqFiles};
 pub use setting::{
     Authenticate, BackoffShape, ByteSize, CertificateName, ClientAuth, ConfiguredSecret, Kind,
     LogFormat, LogLevel,
 };
 pub use tanda_model::QueueKind;
 pub use users::{ConfiguredPassword, ConfiguredUser};
-#[doc(hidden)]
-pub use {
-    load::{load_in_environment, load_with_rabbitmq},
-    rabbitmq::{RabbitMqEnvironment, RabbitMqFiles},
-};

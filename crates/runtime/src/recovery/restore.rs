@@ -82,29 +82,12 @@ pub(super) fn open<R: Read>(backup: R) -> Result<StreamReader<R>, StreamError> {
 }
 
 /// Creates `data_dir` from a backup. The directory must be missing or empty, or hold an unfinished
-/// restore. Logs a warning for each key that [`restore_and_list_omitted`] would return.
+/// restore. Also returns the keys that it has left out: a backup of release 0.1.2 or earlier can
+/// hold an incomplete key, or an older key with the name of another.
 ///
 /// # Errors
 /// See [`RestoreFailure`].
-pub fn restore(backup: impl Read, data_dir: &Path) -> Result<Restored, RestoreFailure> {
-    let (restored, omitted) = restore_and_list_omitted(backup, data_dir)?;
-    for OmittedKey { vhost, name } in omitted {
-        tracing::warn!(
-            target: "tanda_runtime::restore",
-            ?vhost,
-            key = ?name,
-            "left out a key that changed during the backup"
-        );
-    }
-    Ok(restored)
-}
-
-/// Like [`restore`], but returns the keys that it has left out. A backup of release 0.1.2 or
-/// earlier can hold an incomplete key, or an older key with the name of another.
-///
-/// # Errors
-/// See [`RestoreFailure`].
-pub fn restore_and_list_omitted(
+pub fn restore(
     backup: impl Read,
     data_dir: &Path,
 ) -> Result<(Restored, Vec<OmittedKey>), RestoreFailure> {
