@@ -198,12 +198,6 @@ def test_a_throttle_flag_limits_tenants_from_every_source(clients, name):
     clients.wait_for_depth(name, 1)
 
 
-def test_a_throttle_flag_keeps_the_header_that_its_throttle_has(clients, name):
-    by_creation(clients, f"{name}-old", {"throttles": throttle(name, ["tenant"])})
-    by_flags(clients, name, {"fairness-key": "tenant", "throttles": throttle(name, "fairness-key")})
-    assert clients.settings(name)["throttles"][0]["key"] == ["tenant"]
-
-
 @pytest.mark.parametrize("give", WAYS)
 def test_a_throttle_takes_the_meaning_that_its_name_has(start_broker, give):
     with Clients(start_broker()) as clients:

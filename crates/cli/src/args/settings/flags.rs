@@ -10,10 +10,9 @@ use clap::{
 use serde_json::Value;
 use tanda_model::settings::{DefaultValue, QueueType, TENANT_HEADER};
 
-use super::{Given, Setting, ValueType, throttle_keys, value};
+use super::{Given, Setting, ValueType, value};
 use crate::{
     args::throttle::{QueueThrottle, parse_queue_throttle},
-    connect::Target,
     failure::Failure,
     help::first_sentence,
 };
@@ -74,16 +73,6 @@ pub(crate) struct SettingFlags<S> {
 }
 
 impl<S: Scope> SettingFlags<S> {
-    /// Like [`Self::load`], with the keys that the throttles already have in the broker.
-    pub(crate) async fn load_for(mut self, target: &mut Target) -> Result<Given, Failure> {
-        if let Some(Value::String(header)) = self.values.get(&Setting::FairnessKey) {
-            for it in &mut self.throttles {
-                throttle_keys::keep_header(&mut it.throttle, header, target).await?;
-            }
-        }
-        self.load()
-    }
-
     /// The given values, with the scripts read from their files.
     pub(crate) fn load(self) -> Result<Given, Failure> {
         let mut given = self.values;

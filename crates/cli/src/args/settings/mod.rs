@@ -1,7 +1,6 @@
 //! Queue settings on the command line. Their flags come from [`tanda_model::settings`].
 
 mod flags;
-mod throttle_keys;
 mod value;
 
 use std::collections::BTreeMap;

@@ -5,7 +5,6 @@ use serde_json::{Map, Value};
 
 use crate::{
     args::settings::{PolicyKeys, SettingFlags},
-    connect::Target,
     failure::Failure,
 };
 
@@ -19,9 +18,9 @@ pub(super) struct DefinitionArgs {
 }
 
 impl DefinitionArgs {
-    pub(super) async fn build(self, target: &mut Target) -> Result<Map<String, Value>, Failure> {
+    pub(super) fn build(self) -> Result<Map<String, Value>, Failure> {
         let mut definition = self.object.unwrap_or_default();
-        for (setting, value) in self.flags.load_for(target).await? {
+        for (setting, value) in self.flags.load()? {
             let key = setting.name();
             if definition.insert(key.to_owned(), value).is_some() {
                 return Err(Failure::Usage(format!(

@@ -66,9 +66,9 @@ struct CommonArgs {
     scope: ScopeArgs,
 }
 
-pub(super) async fn set(verb: Verb, args: SetArgs, mut target: Target) -> Result<(), Failure> {
+pub(super) async fn set(verb: Verb, args: SetArgs, target: Target) -> Result<(), Failure> {
     let (common, name) = (args.common, args.name.as_str());
-    let definition = common.definition.build(&mut target).await?;
+    let definition = common.definition.build()?;
     if definition.is_empty() {
         let text = "the policy sets nothing: pass a JSON definition, or a flag such as \
                     --tenant-header or --max-length";
@@ -93,9 +93,9 @@ pub(super) async fn set(verb: Verb, args: SetArgs, mut target: Target) -> Result
     Ok(())
 }
 
-pub(super) async fn update(args: UpdateArgs, mut target: Target) -> Result<(), Failure> {
+pub(super) async fn update(args: UpdateArgs, target: Target) -> Result<(), Failure> {
     let (common, name) = (args.common, args.name.as_str());
-    let keys = common.definition.build(&mut target).await?;
+    let keys = common.definition.build()?;
     let has_option =
         args.pattern.is_some() || common.apply_to.is_some() || common.priority.is_some();
     if keys.is_empty() && args.unset.is_empty() && !has_option {

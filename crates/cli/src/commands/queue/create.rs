@@ -36,7 +36,7 @@ pub(crate) struct CreateArgs {
 pub(super) async fn run(command: Create<CreateArgs>, mut target: Target) -> Result<(), Failure> {
     let Create { if_absent, args } = command;
     let name = args.name.as_str();
-    let mut given = args.settings.load_for(&mut target).await?;
+    let mut given = args.settings.load()?;
     given.retain(|_, value| !value.is_null());
     check_ordering(&given).map_err(|text| Failure::Usage(text.to_owned()))?;
     let route = Route::choose(&mut target, name, fila_settings::creation(name, &given)).await?;

@@ -48,7 +48,7 @@ pub(crate) struct UpdateArgs {
 
 pub(super) async fn run(args: UpdateArgs, mut target: Target) -> Result<(), Failure> {
     let name = args.name.as_str();
-    let mut given = args.settings.load_for(&mut target).await?;
+    let mut given = args.settings.load()?;
     let mut unset = args.unset;
     unset.extend(args.remove_on_enqueue.then_some(Setting::OnEnqueue));
     unset.extend(args.remove_on_failure.then_some(Setting::OnFailure));
