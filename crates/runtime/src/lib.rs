@@ -10,7 +10,6 @@ pub mod config;
 pub mod credentials;
 pub mod host;
 pub mod listen;
-pub mod log_target;
 pub mod logging;
 pub mod login;
 pub mod recovery;

@@ -86,11 +86,11 @@ fn report_dropped(dropped: u64) {
 
 fn log_panic(panic: &PanicHookInfo<'_>) {
     let thread = std::thread::current();
-    crate::log!(error, thread = thread.name(), "{panic}");
+    tracing::error!(thread = thread.name(), "{panic}");
     let backtrace = Backtrace::capture();
     if backtrace.status() == BacktraceStatus::Captured {
         for frame in backtrace.to_string().lines() {
-            crate::log!(error, "{frame}");
+            tracing::error!("{frame}");
         }
     }
     flush();

@@ -126,7 +126,6 @@ pub const RUNTIME: Order = Order {
     has_independent_children: false,
     parent: &[],
     children: &[
-        "log_target",
         "host",
         "credentials",
         "config",

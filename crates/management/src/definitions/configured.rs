@@ -58,8 +58,7 @@ pub async fn ensure_users(users: &[ConfiguredUser], broker: Broker<'_>) -> Resul
         }
     }
     for user in &definitions.users {
-        tanda_runtime::log!(
-            info,
+        tracing::info!(
             user = user.value.new.name,
             "creating a user from the configuration"
         );

@@ -62,10 +62,10 @@ pub async fn load_file(path: &Path, config: &Config, broker: Broker<'_>) -> Resu
     warn_of_first_user(&definitions, config, broker);
     let report = load(definitions, broker).await.map_err(unanswered)?;
     for skipped in report.skipped.lines() {
-        tanda_runtime::log!(warn, "load_definitions: skipped: {skipped}");
+        tracing::warn!("load_definitions: skipped: {skipped}");
     }
     for refused in report.refused.lines() {
-        tanda_runtime::log!(error, "load_definitions: refused: {refused}");
+        tracing::error!("load_definitions: refused: {refused}");
     }
     if report.stale_access.count() > 0 {
         let (stale, refused) = (report.stale_access.lines(), report.refused.lines());
@@ -73,7 +73,7 @@ pub async fn load_file(path: &Path, config: &Config, broker: Broker<'_>) -> Resu
         return Err(format!("{stale}; correct the refused entries: {refused}"));
     }
     let (skipped, refused) = (report.skipped.count(), report.refused.count());
-    tanda_runtime::log!(info, file = %path.display(), skipped, refused, "loaded the definitions");
+    tracing::info!(file = %path.display(), skipped, refused, "loaded the definitions");
     Ok(())
 }
 

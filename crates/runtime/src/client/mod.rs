@@ -291,8 +291,7 @@ impl LocalClient {
 pub fn reply_to<C: AdminCall>(reply: AdminReply) -> Result<C::Reply, ClientError> {
     C::from_reply(reply).ok_or_else(|| {
         let request = std::any::type_name::<C>();
-        crate::log!(
-            error,
+        tracing::error!(
             request,
             "bug: the engine's reply does not match the request"
         );

@@ -55,8 +55,7 @@ impl ClockWatcher {
         watcher.report_change(before.unwrap_or_default());
         let WallOffset(offset_ms) = watcher.clock.wall_offset();
         if offset_ms != 0 {
-            crate::log!(
-                info,
+            tracing::info!(
                 offset_ms,
                 "the system clock differs from the clock of the timers"
             );
@@ -86,7 +85,7 @@ impl ClockWatcher {
                 offset = self.report_change(offset);
                 let skew = cluster.as_ref().and_then(|it| skew_warning(&it.borrow()));
                 if let Some(warning) = skew.as_ref().filter(|_| !was_skewed) {
-                    crate::log!(warn, "{warning}");
+                    tracing::warn!("{warning}");
                 }
                 was_skewed = skew.is_some();
             }
@@ -119,7 +118,7 @@ impl ClockWatcher {
                 if change.0 > 0 { "forward" } else { "back" },
                 rough(change.0.unsigned_abs())
             );
-            crate::log!(warn, "{warning}");
+            tracing::warn!("{warning}");
             *self.change.lock() = Some((Instant::now(), warning));
         }
         offset
@@ -131,7 +130,7 @@ impl ClockWatcher {
             && let Err(error) = anchor_file::write(dir, &self.clock.compare())
         {
             let dir = dir.display();
-            crate::log!(warn, %error, "cannot write the file `clock` in {dir}; check the disk");
+            tracing::warn!(%error, "cannot write the file `clock` in {dir}; check the disk");
         }
     }
 }

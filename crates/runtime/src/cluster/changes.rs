@@ -35,8 +35,8 @@ pub async fn log_changes(mut view: watch::Receiver<Arc<ClusterView>>) {
         let newest = Arc::clone(&view.borrow_and_update());
         for line in logged.update(&newest) {
             match line {
-                Line::Info(text) => crate::log!(info, "{text}"),
-                Line::Warning(text) => crate::log!(warn, "{text}"),
+                Line::Info(text) => tracing::info!("{text}"),
+                Line::Warning(text) => tracing::warn!("{text}"),
             }
         }
     }

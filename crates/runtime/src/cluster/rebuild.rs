@@ -27,8 +27,7 @@ pub fn begin(config: &Config, damage: &str) -> Result<bool, DataDirError> {
         return Ok(false);
     }
     DataDir::open(&config.data_dir)?.set_aside()?;
-    crate::log!(
-        error,
+    tracing::error!(
         damage,
         kept_in = %damaged_path(&config.data_dir).display(),
         "this node's data is damaged, so it copies the data from its cluster again; check the disk"
@@ -82,6 +81,6 @@ async fn run(
 ) {
     let path = data_dir.to_owned();
     if let Ok(Err(error)) = spawn_blocking(move || work(&path)).await {
-        crate::log!(warn, %error, data_dir = %data_dir.display(), "cannot {action}");
+        tracing::warn!(%error, data_dir = %data_dir.display(), "cannot {action}");
     }
 }

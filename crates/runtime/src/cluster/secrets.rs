@@ -21,8 +21,7 @@ pub fn read(config: &Config) -> Result<Option<Vec<ConfiguredSecret>>, String> {
         format!("{file}: {problem}; `openssl rand -hex 32` prints a suitable secret")
     })?;
     if secrets.len() > 1 {
-        crate::log!(
-            warn,
+        tracing::warn!(
             "{file} has two secrets, and this node accepts both; delete the line with the old \
              secret once all nodes have restarted with the new one"
         );

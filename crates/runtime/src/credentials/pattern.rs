@@ -83,8 +83,7 @@ impl Pattern {
     /// Compiles a stored expression. One that does not compile allows nothing.
     pub(crate) fn checked(text: &str, variables: &Variables<'_>) -> Self {
         Self::compile(text, variables).unwrap_or_else(|problem| {
-            crate::log!(
-                error,
+            tracing::error!(
                 problem,
                 "a permission has an invalid pattern and allows nothing"
             );
@@ -101,8 +100,7 @@ impl Pattern {
             Matcher::Backtracking { regex, warning } => {
                 regex.is_match(name.as_bytes()).unwrap_or_else(|error| {
                     warning.call_once(|| {
-                        crate::log!(
-                            warn,
+                        tracing::warn!(
                             %error,
                             pattern = regex.as_str(),
                             name,

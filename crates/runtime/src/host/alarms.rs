@@ -103,19 +103,14 @@ fn update_disk_alarm(free: u64, least: u64, alarms: &watch::Sender<Alarms>) {
         return;
     }
     if is_low {
-        crate::log!(
-            warn,
+        tracing::warn!(
             free_bytes = free,
             least_bytes = least,
             "free disk space is below disk.alarm: AMQP and FireMQ publishers are blocked, \
              consumers keep running"
         );
     } else {
-        crate::log!(
-            info,
-            free_bytes = free,
-            "the disk has enough free space again"
-        );
+        tracing::info!(free_bytes = free, "the disk has enough free space again");
     }
     alarms.send_modify(|alarms| alarms.disk_low = is_low);
 }

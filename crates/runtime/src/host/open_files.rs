@@ -62,7 +62,7 @@ pub fn raise_limit() {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let current = platform::open_files_ceiling(maximum);
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current, maximum }) {
-        crate::log!(debug, %error, "cannot raise the limit of open files");
+        tracing::debug!(%error, "cannot raise the limit of open files");
     }
 }
 

@@ -35,10 +35,7 @@ impl Drop for TempDir {
         });
         if !removed && self.0.exists() {
             let path = self.0.display();
-            crate::log!(
-                warn,
-                "cannot remove the temporary data directory {path}; delete it by hand"
-            );
+            tracing::warn!("cannot remove the temporary data directory {path}; delete it by hand");
         }
     }
 }

@@ -60,12 +60,12 @@ impl Handshake {
             Ok(stream) => Some(Socket::tls(stream, client, detector)),
             Err(error) => {
                 let (listener, peer) = (self.listener, client.addr);
-                crate::log!(debug, %peer, %error, listener, "a TLS handshake failed");
+                tracing::debug!(%peer, %error, listener, "a TLS handshake failed");
                 if let Some(cause) = certificate_problem(&error)
                     && let Some(refused) = self.refused_certificates.lock().note(Instant::now())
                 {
                     let text = "refused a client certificate";
-                    crate::log!(warn, %peer, listener, refused, "{text}: {cause}");
+                    tracing::warn!(%peer, listener, refused, "{text}: {cause}");
                 }
                 None
             }

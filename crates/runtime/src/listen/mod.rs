@@ -169,7 +169,7 @@ impl<S: Service> AcceptLoop<S> {
                     Ok((stream, peer)) => self.on_accepted(stream, peer, stop).await,
                     Err(error) => {
                         let name = self.config.name;
-                        crate::log!(warn, %error, listener = name, "cannot accept a connection");
+                        tracing::warn!(%error, listener = name, "cannot accept a connection");
                         sleep(ACCEPT_PAUSE).await;
                     }
                 },
@@ -199,7 +199,7 @@ impl<S: Service> AcceptLoop<S> {
         let detector = match detector {
             Ok(detector) => detector,
             Err(error) => {
-                crate::log!(debug, %peer, %error, "a connection closed as it was accepted");
+                tracing::debug!(%peer, %error, "a connection closed as it was accepted");
                 return;
             }
         };
@@ -285,8 +285,7 @@ impl<S: Service> AcceptLoop<S> {
             return;
         };
         let limit = self.config.limit_option;
-        crate::log!(
-            warn,
+        tracing::warn!(
             delayed,
             max = self.config.connection_limit.max(),
             listener = self.config.name,
@@ -303,8 +302,7 @@ impl<S: Service> AcceptLoop<S> {
             connection_limit,
             ..
         } = &self.config;
-        crate::log!(
-            warn,
+        tracing::warn!(
             %peer,
             refused,
             max = connection_limit.max(),
@@ -331,6 +329,6 @@ pub async fn stop_requested(stop: &mut watch::Receiver<bool>) {
 
 fn log_panic(error: Option<JoinError>) {
     if let Some(error) = error.filter(JoinError::is_panic) {
-        crate::log!(error, %error, "bug: a connection task panicked; other connections continue");
+        tracing::error!(%error, "bug: a connection task panicked; other connections continue");
     }
 }

@@ -66,8 +66,7 @@ impl Proxies {
             Err(_elapsed) => "no PROXY header arrived within limits.handshake_timeout".to_owned(),
         };
         let refused = self.refusals.lock().note(Instant::now())?;
-        crate::log!(
-            warn,
+        tracing::warn!(
             %peer,
             refused,
             error,
@@ -92,8 +91,7 @@ impl Proxies {
             && proxy_header::has_signature(&start)
             && let Some(refused) = self.untrusted_headers.lock().note(Instant::now())
         {
-            crate::log!(
-                warn,
+            tracing::warn!(
                 %peer,
                 refused,
                 listener = self.listener,

@@ -154,7 +154,7 @@ impl Socket {
             return Ok(());
         }
         let peer = self.client.addr;
-        crate::log!(debug, %peer, "closed a connection whose peer stopped answering");
+        tracing::debug!(%peer, "closed a connection whose peer stopped answering");
         // The kernel would otherwise keep sending deliveries that the broker has requeued.
         socket.set_zero_linger()?;
         Err(io::ErrorKind::TimedOut.into())

@@ -93,8 +93,7 @@ pub async fn bootstrap(
                 "audit: made the bootstrap key"
             );
         }
-        Bootstrapped::Known { is_revoked: true } => crate::log!(
-            warn,
+        Bootstrapped::Known { is_revoked: true } => tracing::warn!(
             "the configured bootstrap key was revoked and remains revoked: remove it from the \
              configuration, or set a new one"
         ),
@@ -112,18 +111,15 @@ pub fn advise(config: &Config, authentication: Authentication, keys: &ApiKeyTabl
     match authentication {
         // A token with the administrator tag can create keys.
         Authentication::On if config.accepts_tokens() => {}
-        Authentication::On if keys.is_empty() && has_login => crate::log!(
-            info,
+        Authentication::On if keys.is_empty() && has_login => tracing::info!(
             "authentication is on, and Fila and Amaquet clients need an API key: create one with \
              `tanda key create NAME --superadmin --user ADMINISTRATOR`"
         ),
-        Authentication::On if keys.iter().find(is_root).is_none() && !has_login => crate::log!(
-            warn,
+        Authentication::On if keys.iter().find(is_root).is_none() && !has_login => tracing::warn!(
             "authentication is on, but no API key is a superadmin, so no keys can be created: \
              set auth.bootstrap_apikey_file to a file with a new secret"
         ),
-        Authentication::Off if !keys.is_empty() => crate::log!(
-            warn,
+        Authentication::Off if !keys.is_empty() => tracing::warn!(
             keys = keys.len(),
             "API keys exist, but authentication is off. {}",
             how_to_require_credentials(mode)

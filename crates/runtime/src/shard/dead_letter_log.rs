@@ -26,8 +26,7 @@ impl DeadLetterLog {
                 DeadLetterFate::Dropped => "were dropped",
                 DeadLetterFate::Waiting => "are waiting in their queue",
             };
-            crate::log!(
-                warn,
+            tracing::warn!(
                 vhost = &*report.vhost,
                 queue = &*report.queue,
                 count = report.count,
@@ -36,8 +35,7 @@ impl DeadLetterLog {
             );
         }
         if reports.unlisted() > 0 {
-            crate::log!(
-                warn,
+            tracing::warn!(
                 count = reports.unlisted(),
                 "more queues have dropped or waiting dead letters; `tanda queue explain` shows \
                  them for one queue"
@@ -48,8 +46,7 @@ impl DeadLetterLog {
 
 fn log_expired(queues: &ExpiredQueues) {
     for queue in &queues.listed {
-        crate::log!(
-            warn,
+        tracing::warn!(
             vhost = &*queue.vhost,
             queue = &*queue.name,
             count = queue.messages,
@@ -58,8 +55,7 @@ fn log_expired(queues: &ExpiredQueues) {
         );
     }
     if queues.unlisted_messages > 0 {
-        crate::log!(
-            warn,
+        tracing::warn!(
             count = queues.unlisted_messages,
             "more unused queues expired, and their messages were deleted"
         );

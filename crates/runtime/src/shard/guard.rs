@@ -8,8 +8,7 @@ pub(super) fn abort_on_panic(thread: &str, body: impl FnOnce()) {
     impl Drop for Abort<'_> {
         fn drop(&mut self) {
             if std::thread::panicking() {
-                crate::log!(
-                    error,
+                tracing::error!(
                     thread = self.0,
                     "bug: the thread panicked, so the broker is stopping; confirmed messages \
                      are safe"

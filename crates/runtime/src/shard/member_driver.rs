@@ -331,7 +331,7 @@ impl MemberDriver {
         if self.engine.has_run_scripts {
             match ScriptHost::start(self.node.script_limits, &script_done(&self.handle.inbox)) {
                 Ok((scripts, _threads)) => self.helpers.scripts = scripts,
-                Err(error) => crate::log!(error, %error, "cannot restart the script threads"),
+                Err(error) => tracing::error!(%error, "cannot restart the script threads"),
             }
         }
         self.engine = EngineWork::new(&self.member, &self.handle.inbox);
@@ -377,8 +377,8 @@ impl MemberDriver {
         }
         for notice in self.member.take_notices() {
             match self.kind {
-                MemberKind::Meta(_) => crate::log!(warn, "{notice}"),
-                MemberKind::Replica(group) => crate::log!(warn, %group, "{notice}"),
+                MemberKind::Meta(_) => tracing::warn!("{notice}"),
+                MemberKind::Replica(group) => tracing::warn!(%group, "{notice}"),
             }
         }
         let Some(node) = self.member.node_mut() else {

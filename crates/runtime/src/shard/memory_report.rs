@@ -30,27 +30,22 @@ impl MemoryReport {
             self.is_short = !self.is_short;
 
             if self.is_short {
-                crate::log!(
-                    warn,
+                tracing::warn!(
                     "memory use is close to memory.limit: AMQP and FireMQ publishers are \
                      blocked, consumers keep running"
                 );
             } else {
-                crate::log!(info, "memory is well below memory.limit again");
+                tracing::info!("memory is well below memory.limit again");
             }
         }
         if node.memory_full() != self.is_full {
             self.is_full = !self.is_full;
             if self.is_full {
-                crate::log!(
-                    warn,
+                tracing::warn!(
                     "memory.limit is reached: new messages are refused, settlements continue"
                 );
             } else {
-                crate::log!(
-                    info,
-                    "memory is below memory.limit again: accepting new messages"
-                );
+                tracing::info!("memory is below memory.limit again: accepting new messages");
             }
         }
     }
@@ -69,18 +64,11 @@ impl MemoryReport {
         let before = std::mem::replace(&mut self.active, node.restrictions().cloned().collect());
         for it in missing(&before, &self.active) {
             let (vhost, queue, scope) = (&*it.vhost, it.queue(), it.user.kind());
-            crate::log!(
-                info,
-                scope,
-                vhost,
-                queue,
-                "memory use is within its share again"
-            );
+            tracing::info!(scope, vhost, queue, "memory use is within its share again");
         }
         for it in missing(&self.active, &before) {
             let (vhost, queue, scope) = (&*it.vhost, it.queue(), it.user.kind());
-            crate::log!(
-                warn,
+            tracing::warn!(
                 scope,
                 vhost,
                 queue,

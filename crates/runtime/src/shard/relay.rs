@@ -24,14 +24,11 @@ impl Relay {
     pub(super) fn on_view(&self, view: &Arc<ClusterView>) {
         let before = std::mem::replace(&mut *self.view.lock(), Arc::clone(view));
         for (id, relay) in view.relays.iter().filter(|it| !before.relays.contains(it)) {
-            crate::log!(
-                warn,
-                "the link to node {id} is down, so node {relay} relays its packets"
-            );
+            tracing::warn!("the link to node {id} is down, so node {relay} relays its packets");
         }
         for (id, _) in &before.relays {
             if view.relays.iter().all(|it| it.0 != *id) {
-                crate::log!(info, "the packets for node {id} are no longer relayed");
+                tracing::info!("the packets for node {id} are no longer relayed");
             }
         }
     }

@@ -60,8 +60,8 @@ impl Replicas {
                 node.members.remove(group);
                 let is_stopping = Arc::clone(&self.is_stopping);
                 self.spawn(group, move || match dirs.delete(group, &is_stopping) {
-                    Ok(()) => crate::log!(info, %group, "deleted this node's replica of a group"),
-                    Err(error) => crate::log!(warn, %group, %error, "cannot delete a replica"),
+                    Ok(()) => tracing::info!(%group, "deleted this node's replica of a group"),
+                    Err(error) => tracing::warn!(%group, %error, "cannot delete a replica"),
                 });
             }
         }

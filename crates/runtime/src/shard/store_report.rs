@@ -27,8 +27,7 @@ impl StoreReport {
     pub(super) fn follow<D: Disk>(&mut self, store: &Store<D>, alarms: &watch::Sender<Alarms>) {
         if let Some(cause) = store.failed().filter(|_| !self.failed) {
             self.failed = true;
-            crate::log!(
-                error,
+            tracing::error!(
                 %cause,
                 "the log failed: nothing more is confirmed; what was confirmed is safe; free or \
                  repair the disk, then restart"
@@ -37,8 +36,7 @@ impl StoreReport {
         self.follow_storage(store, alarms);
         let (failures, cause) = store.snapshot_failures();
         if std::mem::replace(&mut self.snapshot_failures, failures) < failures {
-            crate::log!(
-                error,
+            tracing::error!(
                 cause,
                 "cannot write a snapshot: the log grows until one succeeds; no data is lost"
             );
@@ -57,12 +55,9 @@ impl StoreReport {
         });
         match store.storage_problem() {
             Some(problem) => {
-                crate::log!(
-                    warn,
-                    "{problem}; new messages are refused, settlements continue"
-                )
+                tracing::warn!("{problem}; new messages are refused, settlements continue")
             }
-            None => crate::log!(info, "the log has space again: accepting new messages"),
+            None => tracing::info!("the log has space again: accepting new messages"),
         }
     }
 
@@ -74,8 +69,7 @@ impl StoreReport {
         if errors == self.read_errors || self.read_errors_at.is_some_and(is_recent) {
             return;
         }
-        crate::log!(
-            error,
+        tracing::error!(
             errors = errors - self.read_errors,
             cause = node.last_read_error(),
             "messages cannot be read back from the log and are not delivered; check the disk"

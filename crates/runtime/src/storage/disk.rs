@@ -53,7 +53,7 @@ impl DirLock {
         match dir.try_lock() {
             Ok(()) => {}
             Err(TryLockError::Error(error)) => {
-                crate::log!(debug, %error, "cannot lock a directory")
+                tracing::debug!(%error, "cannot lock a directory")
             }
             Err(TryLockError::WouldBlock) => {
                 let text = format!(

@@ -22,7 +22,7 @@ pub fn warn_if_exposed(path: &Path, what: &str) -> io::Result<()> {
     let file = fs::metadata(path)?;
     if is_exposed(file.mode(), file.gid()) {
         let path = path.display();
-        crate::log!(warn, %path, "{what} is readable by other users");
+        tracing::warn!(%path, "{what} is readable by other users");
     }
     Ok(())
 }

@@ -141,10 +141,7 @@ impl ClusterNode {
                 .all(|it| view.leader_of(*it).is_some_and(|id| Some(id) != own_id))
         });
         if timeout(HANDOVER_TIMEOUT, succeeded).await.is_err() {
-            tracing::warn!(
-                target: "tanda_server::cluster",
-                "no other node took over the leadership in time; stopping anyway"
-            );
+            tracing::warn!("no other node took over the leadership in time; stopping anyway");
         }
     }
 

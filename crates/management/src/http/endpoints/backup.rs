@@ -76,7 +76,7 @@ async fn backup(state: Api, auth: AuthContext) -> Result<Response, Problem> {
 /// failure.
 fn read(mut source: Backup, pieces: &Sender<Bytes>, runtime: &Handle) {
     if let Err(problem) = try_read(&mut source, pieces, runtime) {
-        tanda_runtime::log!(warn, %problem, "a backup did not complete");
+        tracing::warn!(%problem, "a backup did not complete");
     }
 }
 

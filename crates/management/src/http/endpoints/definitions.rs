@@ -109,7 +109,7 @@ async fn import(
     auth.audit_success("ImportDefinitions", &vhost.unwrap_or_default());
     if dialect == Dialect::RabbitMq && report.rejected.is_empty() {
         for skipped in &report.skipped {
-            tanda_runtime::log!(warn, "an import of definitions skipped: {skipped}");
+            tracing::warn!("an import of definitions skipped: {skipped}");
         }
         return Ok(StatusCode::NO_CONTENT.into_response());
     }

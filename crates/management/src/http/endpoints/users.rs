@@ -167,7 +167,7 @@ async fn put(
     }
     let tags = tags_of(&body)?;
     for warning in tags.iter().flatten().filter_map(|tag| tag_warning(tag)) {
-        tanda_runtime::log!(warn, user = ?name, "{warning}");
+        tracing::warn!(user = ?name, "{warning}");
     }
     let new = NewUser {
         name: name.clone(),

@@ -22,7 +22,7 @@ pub(crate) async fn run(state: Arc<ApiState>) {
         let warning = compare(&state).await;
         let before = state.compatibility_warning.send_replace(warning.clone());
         if let Some(warning) = warning.filter(|it| Some(it) != before.as_ref()) {
-            tanda_runtime::log!(warn, "{warning}");
+            tracing::warn!("{warning}");
         }
     }
 }

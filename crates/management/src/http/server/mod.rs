@@ -222,7 +222,7 @@ impl Service for HttpService {
         let ended = tokio::select! {
             ended = served.as_mut() => ended,
             () = conn.activity.stalled() => {
-                tanda_runtime::log!(debug, "closed an HTTP connection whose client stalled");
+                tracing::debug!("closed an HTTP connection whose client stalled");
                 return;
             }
             () = stop_requested(&mut stop) => {
@@ -231,7 +231,7 @@ impl Service for HttpService {
             }
         };
         if let Err(error) = ended {
-            tanda_runtime::log!(debug, %error, "an HTTP connection failed");
+            tracing::debug!(%error, "an HTTP connection failed");
             return;
         }
         let upgraded = conn.upgraded.lock().take();

@@ -156,16 +156,12 @@ impl<R: Receiver> Acceptor<R> {
     fn report(&self, peer: &str, failure: &Failure) {
         // Port probes and dialers that gave up are no mistakes.
         if matches!(failure, Failure::Unfinished(_) | Failure::Lost(_)) {
-            crate::log!(
-                debug,
+            tracing::debug!(
                 peer,
                 "a connection to the cluster listener ended: {failure}"
             );
         } else if self.log.is_due(peer, failure, Instant::now()) {
-            crate::log!(
-                warn,
-                "the cluster listener refused a connection from {peer}: {failure}"
-            );
+            tracing::warn!("the cluster listener refused a connection from {peer}: {failure}");
         }
     }
 }

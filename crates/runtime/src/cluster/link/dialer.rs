@@ -99,10 +99,7 @@ impl Dialer {
             let kind = Failure::Unresolved(String::new());
             for (peer, report) in &reports {
                 if report.is_name_unresolved && self.log.is_due(peer, &kind, now.into_std()) {
-                    crate::log!(
-                        warn,
-                        "the name in {peer} does not resolve; check the DNS server"
-                    );
+                    tracing::warn!("the name in {peer} does not resolve; check the DNS server");
                 }
             }
             observer.on_reports(reports);
@@ -200,9 +197,9 @@ impl Dialer {
 
     pub(super) fn log_failure(&self, peer: &str, failure: &Failure) {
         if matches!(failure, Failure::Lost(_)) {
-            crate::log!(debug, peer, "a link to a node ended: {failure}");
+            tracing::debug!(peer, "a link to a node ended: {failure}");
         } else if self.log.is_due(peer, failure, Instant::now().into_std()) {
-            crate::log!(warn, "cannot connect to the node at {peer}: {failure}");
+            tracing::warn!("cannot connect to the node at {peer}: {failure}");
         }
     }
 }

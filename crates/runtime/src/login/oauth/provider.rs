@@ -133,11 +133,7 @@ impl Provider {
             (found, None) => found?.ok_or("the provider's jwks_uri is not an HTTPS URL")?,
             (Ok(_), Some(url)) => url,
             (Err(error), Some(url)) => {
-                crate::log!(
-                    warn,
-                    error,
-                    "cannot discover the endpoints for single sign-on"
-                );
+                tracing::warn!(error, "cannot discover the endpoints for single sign-on");
                 url
             }
         };
@@ -179,13 +175,12 @@ impl State {
         self.metadata = Arc::new(metadata);
         match error.as_deref() {
             _ if error == self.error => {}
-            Some(error) => crate::log!(
-                warn,
+            Some(error) => tracing::warn!(
                 error,
                 cached_keys,
                 "cannot fetch the signing keys for tokens; keeping the cached keys"
             ),
-            None => crate::log!(info, "fetched the signing keys for tokens"),
+            None => tracing::info!("fetched the signing keys for tokens"),
         }
         (self.error, self.is_idle) = (error, true);
     }

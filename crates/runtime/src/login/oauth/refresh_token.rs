@@ -31,8 +31,7 @@ impl RefreshToken {
     pub fn seal(self, cookie: &str) -> Option<SealedRefreshToken> {
         let mut bytes = serde_json::to_vec(&self).ok()?;
         if bytes.len() > BYTES_MAX {
-            crate::log!(
-                warn,
+            tracing::warn!(
                 bytes = bytes.len(),
                 bytes_max = BYTES_MAX,
                 "the provider's refresh token is too long, so the session cannot use it"

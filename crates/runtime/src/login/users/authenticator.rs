@@ -273,7 +273,7 @@ impl Authenticator {
             to: PasswordHash::new(to),
         };
         if self.rehash.try_send(request).is_err() {
-            crate::log!(debug, user = %user.name, "cannot upgrade a password hash; keeping it");
+            tracing::debug!(user = %user.name, "cannot upgrade a password hash; keeping it");
         }
     }
 

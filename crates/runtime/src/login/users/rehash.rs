@@ -12,8 +12,7 @@ pub const REHASHES_MAX: usize = 64;
 pub async fn write_hashes(mut hashes: mpsc::Receiver<Rehash>, client: LocalClient) {
     while let Some(request) = hashes.recv().await {
         if let Err(error) = client.ask(request).await {
-            crate::log!(
-                debug,
+            tracing::debug!(
                 ?error,
                 "cannot upgrade a password hash; keeping the old one"
             );

@@ -65,8 +65,7 @@ impl GuestRules {
         let named = config.default_user.as_ref();
         let automatic = match named.filter(|user| user.is_remote && user.name == GUEST) {
             Some(user) if user.is_default_login() || !has_default_password(users) => {
-                crate::log!(
-                    warn,
+                tracing::warn!(
                     "guest may log in from other machines, because RABBITMQ_DEFAULT_USER or _PASS \
                      is set for guest; outside of tests, use another user with a strong password"
                 );
@@ -79,8 +78,7 @@ impl GuestRules {
                 }
             }
             Some(_) => {
-                crate::log!(
-                    warn,
+                tracing::warn!(
                     "RABBITMQ_DEFAULT_PASS does not let guest log in from other machines, because \
                      guest still has the default password; change it with `tanda user`, and restart"
                 );

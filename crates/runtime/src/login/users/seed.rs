@@ -18,8 +18,7 @@ pub async fn seed(
     }
     if users.is_seeded() {
         if configured.is_some() {
-            crate::log!(
-                info,
+            tracing::info!(
                 "RABBITMQ_DEFAULT_USER, _PASS and _VHOST are not applied, because the data \
                  directory already has users; change users with `tanda user`"
             );
@@ -29,8 +28,7 @@ pub async fn seed(
     let user = configured.cloned().unwrap_or_default();
     let is_stored = create(client, &user).await.is_some();
     if is_stored && configured.is_some() {
-        crate::log!(
-            info,
+        tracing::info!(
             user = user.name,
             vhost = user.vhost,
             "created the default user"

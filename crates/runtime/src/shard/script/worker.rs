@@ -82,8 +82,7 @@ fn run(scheduler: &Arc<Scheduler>, thread: ScriptThread, limits: Limits, done: &
 
 /// Starts another, detached, quick thread.
 fn help(scheduler: &Arc<Scheduler>, limits: Limits, done: &JobCallback) {
-    crate::log!(
-        warn,
+    tracing::warn!(
         "a script has been stuck in one statement for over 100 ms; starting another \
          thread for other scripts"
     );
@@ -95,7 +94,7 @@ fn help(scheduler: &Arc<Scheduler>, limits: Limits, done: &JobCallback) {
     );
     if let Err(error) = started {
         scheduler.lost_helper();
-        crate::log!(error, "cannot start a script thread: {error}");
+        tracing::error!("cannot start a script thread: {error}");
     }
 }
 
@@ -104,10 +103,7 @@ fn help(scheduler: &Arc<Scheduler>, limits: Limits, done: &JobCallback) {
 fn turn(work: &mut Work, host: &mut Host, limits: Limits) -> TurnResult {
     let ran = catch_unwind(AssertUnwindSafe(|| work.run(host, TURN)));
     ran.unwrap_or_else(|_| {
-        crate::log!(
-            error,
-            "bug: running a script panicked; its job is abandoned"
-        );
+        tracing::error!("bug: running a script panicked; its job is abandoned");
         work.give_up("broker bug: running the script panicked");
         *host = Host::new(limits);
         TurnResult {
