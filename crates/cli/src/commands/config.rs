@@ -2,6 +2,7 @@
 //! `check-config`.
 
 use clap::{Args, Subcommand};
+use hyper::Method;
 use serde_json::json;
 use tanda_client::RequestError;
 
@@ -116,14 +117,9 @@ async fn delete(args: EntryArgs, mut target: Target) -> Result<(), Failure> {
         segment(&key),
         query.as_deref().unwrap_or("")
     );
-    match target.http()?.delete(&path).await {
-        // Exit code 3 would tell a script that the key is gone.
-        Err(Failure::NotFound(_)) if query.is_none() && !key.is_empty() => {
-            let text = "this broker cannot remove a key; upgrade it to 0.1.2 or later";
-            return Err(Failure::Refused(text.to_owned()));
-        }
-        deleted => deleted?,
-    };
+    // Exit code 3 for a missing route would tell a script that the key is gone.
+    let api = target.http()?;
+    api.call_recent(Method::DELETE, &path, None).await?;
     done(
         target.json,
         &json!({"key": key, "deleted": true}),

@@ -118,7 +118,7 @@ async fn wait_to_stop(target: &Target) -> Result<(), Failure> {
             StatusCode::SERVICE_UNAVAILABLE => {}
             status => {
                 return Err(Failure::Refused(format!(
-                    "/stopz returned {status}; --wait-to-stop needs release 0.1.2 or later"
+                    "/stopz returned {status}; check that the URL names a Tanda broker"
                 )));
             }
         }

@@ -167,17 +167,10 @@ async fn create_over_http(
         is_superadmin: Field::Valid(args.superadmin),
         expires_at_ms: Field::Valid(expires_at_ms(expiry)),
         grants: Field::Valid(grants.collect()),
-        vhost: Field::Valid(vhost.clone()),
+        vhost: Field::Valid(vhost),
     };
     let api = target.http()?;
     let created: CreatedKey = decode(&api.ask(KEYS_PATH, &request).await?)?;
-    // Release 0.1.1 ignores the field, and creates an unbound key.
-    if created.vhost != vhost {
-        let path = format!("{KEYS_PATH}/{}", segment(&created.key_id));
-        api.delete(&path).await?;
-        let text = "this broker cannot bind a key to a virtual host; upgrade it first";
-        return Err(Failure::Refused(text.to_owned()));
-    }
     Ok(CreatedApiKey {
         key_id: created.key_id,
         key: created.key,

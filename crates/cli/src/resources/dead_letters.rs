@@ -34,8 +34,6 @@ pub(crate) enum Subset {
     DeadLetters,
     /// The dead letters of this queue.
     Origin(String),
-    /// Every message, because the broker cannot exclude the live ones.
-    Unchecked,
 }
 
 /// Searches from the queue that the user has named.
@@ -51,7 +49,7 @@ struct Candidates {
     queues: Vec<String>,
     /// The user may not consume from a further one.
     has_hidden: bool,
-    /// `None` if the broker does not report them.
+    /// `None` if the named queue is missing or hidden.
     targets: Option<DeadLetterTargets>,
 }
 
@@ -59,14 +57,14 @@ impl Source {
     pub(crate) fn origin(&self) -> Option<&str> {
         match &self.subset {
             Subset::Origin(queue) => Some(queue),
-            Subset::All | Subset::DeadLetters | Subset::Unchecked => None,
+            Subset::All | Subset::DeadLetters => None,
         }
     }
 
     /// The parameters that select the messages.
     pub(crate) fn query(&self) -> String {
         match &self.subset {
-            Subset::All | Subset::Unchecked => String::new(),
+            Subset::All => String::new(),
             Subset::DeadLetters => "dead_letters=true".to_owned(),
             Subset::Origin(queue) => format!("origin={}", segment(queue)),
         }
@@ -95,12 +93,7 @@ impl SourceFinder<'_> {
             }
             // This reports a missing queue.
             self.api.read(&self.first_message(self.name)).await?;
-            let subset = if targets.is_some() {
-                Subset::DeadLetters
-            } else {
-                Subset::Unchecked
-            };
-            return Ok(Some(self.itself(subset)));
+            return Ok(Some(self.itself(Subset::DeadLetters)));
         };
         let Some(targets) = targets else {
             return Ok(Some(Source {
@@ -127,13 +120,8 @@ impl SourceFinder<'_> {
         if !self.probe(self.name).await?.is_success() {
             return Ok(false);
         }
-        if self.targets(self.name).await?.is_some() {
-            let query = self.itself(Subset::DeadLetters).query();
-            return self.has_messages(self.name, &query).await;
-        }
-        let path = format!("{}/dead-letters", self.path(self.name));
-        let page: DeadLetterGroups = decode(&self.api.read(&path).await?)?;
-        Ok(!page.groups.is_empty())
+        let query = self.itself(Subset::DeadLetters).query();
+        self.has_messages(self.name, &query).await
     }
 
     /// Whether the named queue has no consumers, no dead-letter target and no dead letters, so that
@@ -241,14 +229,14 @@ impl SourceFinder<'_> {
         })
     }
 
-    /// `None` if the queue is missing or hidden, or the broker cannot filter by origin.
+    /// `None` if the queue is missing or hidden.
     async fn targets(&self, queue: &str) -> Result<Option<DeadLetterTargets>, Failure> {
         let path = format!("{}/dead-letter-targets", self.path(queue));
         let (status, body) = self.api.fetch(Method::GET, &path, None).await?;
         let body = serde_json::from_slice(&body).unwrap_or_default();
         match status {
             StatusCode::OK => decode(&body).map(Some),
-            StatusCode::FORBIDDEN | StatusCode::NOT_FOUND | StatusCode::CONFLICT => Ok(None),
+            StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => Ok(None),
             _ => Err(refusal(status, &body)),
         }
     }

@@ -58,7 +58,7 @@ impl JobBatches<'_> {
         self.cancel_with(name, "").await
     }
 
-    /// Like [`Self::cancel`]. An older broker refuses the unknown parameter.
+    /// Like [`Self::cancel`], and the broker also removes later jobs of that name.
     pub(crate) async fn block(&self, name: &str) -> Result<Option<JobBatchChange>, Failure> {
         self.cancel_with(name, "&block=true").await
     }

@@ -15,7 +15,7 @@ use crate::{
 /// A percentile beyond the last bucket.
 const BEYOND_MS: u64 = 12 * 3_600_000;
 
-/// `None` if the broker is older, its cluster is not finalized, or the client lacks a permission.
+/// `None` if the request fails, as it does without the permission.
 pub(crate) async fn read(api: &HttpClient, path: &str) -> Result<Option<Value>, Failure> {
     match api.call_recent(Method::GET, path, None).await {
         Ok(response) => Ok(Some(response)),

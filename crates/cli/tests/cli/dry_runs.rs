@@ -43,7 +43,6 @@ fn a_dry_run_counts_and_changes_nothing() {
     );
 }
 
-/// An older broker may ignore a parameter that it does not know.
 #[test]
 fn a_dry_run_only_reads() {
     let mock = Mock::start();

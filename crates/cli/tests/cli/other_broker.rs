@@ -238,7 +238,7 @@ impl Mock {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Release {
     Current,
-    /// Like 0.1.1.
+    /// Like a proxy that refuses requests without credentials.
     WithoutIdentity,
 }
 

@@ -252,7 +252,7 @@ fn errors_say_what_to_do_and_show_no_password() {
         {url} repair show => exit 2: --url
         send q x --url http://{ADMIN}@{stripping} => exit 1: proxy
         send q x --url http://{ADMIN}@{refusing} => exit 1: proxy
-        send q x --url http://{ADMIN}@{old} => exit 1: too old"
+        send q x --url http://{ADMIN}@{old} => exit 1: upgrade it"
     );
     tunnel.script("", &script);
 }

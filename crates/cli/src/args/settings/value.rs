@@ -24,17 +24,7 @@ pub(super) fn of_queue(setting: Setting, text: &str) -> Result<Value, String> {
     })
 }
 
-/// An ordering key of one header stays a string, the only form that release 0.1.1 reads.
-pub(super) fn of_policy(setting: Setting, text: &str) -> Result<Value, String> {
-    let name = text.strip_prefix("header:").unwrap_or(text);
-    let is_word = !text.contains([',', ':']);
-    if setting == Setting::OrderingKey && (is_word || KeySyntax::Grouping.is_plain_name(name)) {
-        return Ok(name.into());
-    }
-    parse(setting, text)
-}
-
-fn parse(setting: Setting, text: &str) -> Result<Value, String> {
+pub(super) fn parse(setting: Setting, text: &str) -> Result<Value, String> {
     let count = |expected| {
         text.parse::<u64>()
             .map_err(|_error| format!("expected {expected}"))
@@ -59,7 +49,7 @@ fn parse(setting: Setting, text: &str) -> Result<Value, String> {
     })
 }
 
-/// Every release reads a plain name.
+/// Only a name that would have another meaning as text needs the long form.
 fn header(text: &str) -> Result<Value, String> {
     let syntax = KeySyntax::Header;
     if syntax.is_plain_name(text) {
@@ -94,7 +84,6 @@ pub(super) fn of_throttle(given: &QueueThrottle) -> Value {
         "key": key.collect::<Value>(),
         "when_key_missing": if is_unthrottled { "unthrottled" } else { "shared" },
     });
-    // Earlier releases refuse the field, so the default is left out.
     if given.counts_cost
         && let Some(fields) = value.as_object_mut()
     {

@@ -18,7 +18,6 @@ use crate::{
     failure::Failure,
     input::StopSignals,
     output::{self, Output},
-    text::note,
 };
 
 const JOBS: &str = "tanda-demo.jobs";
@@ -111,21 +110,13 @@ async fn create_queues(client: &Client) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The changes are also the demo's first events. An older broker runs the demo without types.
+/// The changes are also the demo's first events.
 async fn count_types(http: &HttpClient, vhost: Option<&str>) -> Result<(), Failure> {
     let change = json!({"type-header": TYPE_HEADER});
     for queue in [JOBS, REPORTS, WEBHOOKS, ORDERS] {
         let path = format!("{}/settings", queue_path(vhost, queue));
-        match http.call_recent(Method::PATCH, &path, Some(&change)).await {
-            Ok(_) => {}
-            Err(Failure::Refused(cause)) => {
-                note(format_args!(
-                    "warning: the demo shows no job types: {cause}"
-                ));
-                break;
-            }
-            Err(failure) => return Err(failure),
-        }
+        http.call_recent(Method::PATCH, &path, Some(&change))
+            .await?;
     }
     Ok(())
 }

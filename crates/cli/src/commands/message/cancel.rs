@@ -38,13 +38,7 @@ pub(super) async fn run(args: CancelArgs, target: Target) -> Result<(), Failure>
             false => format!("cancelled job {id} of {queue}"),
         }]
     };
-    // An older broker refuses the parameter, whatever its value.
-    let forget = if args.forget_key {
-        "forget_key=true&"
-    } else {
-        ""
-    };
-    let suffix = format!("?force={}&{forget}", args.force);
+    let suffix = format!("?force={}&forget_key={}&", args.force, args.forget_key);
     args.message
         .send(target, Method::DELETE, &suffix, print)
         .await

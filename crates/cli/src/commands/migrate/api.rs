@@ -144,7 +144,7 @@ impl Api {
         })
     }
 
-    /// `None` for RabbitMQ and Tanda 0.1.1.
+    /// `None` for RabbitMQ.
     pub(super) async fn identity(&self) -> Result<Option<Identity>, Error> {
         match self.read(identity::PATH).await {
             Err(error @ Error::Unavailable(_)) => Err(error),
@@ -196,8 +196,8 @@ impl Queue {
         }
     }
 
-    /// The delayed messages that a declaration, which has counted `ready`, has left out. Tanda
-    /// includes them up to 0.1.5, and until its cluster is finalized.
+    /// The delayed messages that a declaration, which has counted `ready`, has left out. Some may
+    /// have become ready since the queue was listed.
     pub(super) fn uncounted_delayed(&self, ready: u64) -> u64 {
         let counted = ready.saturating_add(self.messages_unacknowledged.unwrap_or(0));
         let uncounted = self.messages.unwrap_or(0).saturating_sub(counted);

@@ -32,12 +32,6 @@ pub(super) async fn run(args: PurgeArgs, mut target: Target) -> Result<(), Failu
     let api = target.http()?;
     let path = queue_path(vhost.as_deref(), &name);
     let details: Details = decode(&api.read(&path).await?)?;
-    // An older broker would ignore the parameter. The same cluster version added both.
-    if args.forget_key && details.schedules.is_none() {
-        let text = "this broker cannot forget keys; upgrade it, and in a cluster run `tanda \
-                    cluster finalize`";
-        return Err(Failure::Refused(text.to_owned()));
-    }
     if args.dry_run {
         let purged = details.counts.depth;
         let action = format!("remove {} from {name}", counted(purged, "job"));
@@ -45,12 +39,8 @@ pub(super) async fn run(args: PurgeArgs, mut target: Target) -> Result<(), Failu
     }
     args.confirm
         .ask(&format!("purge queue {name:?}"), &prompt(&name, &details))?;
-    let query = if args.forget_key {
-        "?forget_key=true"
-    } else {
-        ""
-    };
-    let response = api.post_empty(&format!("{path}/purge{query}")).await?;
+    let path = format!("{path}/purge?forget_key={}", args.forget_key);
+    let response = api.post_empty(&path).await?;
     json_or_text(target.json, &response, |out| {
         let Purged { purged } = decode(&response)?;
         out.line(format_args!(

@@ -59,19 +59,11 @@ pub(crate) struct RestoreArgs {
 pub(super) async fn run(args: RestoreArgs, mut target: Target) -> Result<(), Failure> {
     let into = args.into.as_ref().unwrap_or(&args.name);
     let queue = queue_path(target.take_vhost().as_deref(), into);
-    let path = |dry_run| format!("{queue}/restore?dry_run={dry_run}");
+    let path = |dry_run| format!("{queue}/restore?dry_run={dry_run}&all={}", args.all);
     let mut api = target.http()?;
     // An empty batch checks the permission and the queue before the file is read.
     let checked = api.call_recent(Method::POST, &path(true), None).await;
     let mut total: RestoredMessages = decode(&checked.map_err(advise_creation)?)?;
-    // An older broker restores all jobs anyway, and would refuse the parameter.
-    let can_skip = total.completed.is_some();
-    let query = if args.all && can_skip {
-        "&all=true"
-    } else {
-        ""
-    };
-    total.completed = total.completed.filter(|_| !args.all);
     let mut backup = args.open(&total.vhost)?;
     let selected = backup.remaining();
     if selected > 0 {
@@ -94,7 +86,7 @@ pub(super) async fn run(args: RestoreArgs, mut target: Target) -> Result<(), Fai
     let mut progress = Progress::new("processed");
     while backup.remaining() > 0 {
         let batch = backup.next_batch().map_err(|it| args.unusable(&it))?;
-        let sent = send(&api, &(path(args.dry_run) + query), batch.into()).await;
+        let sent = send(&api, &path(args.dry_run), batch.into()).await;
         sent.and_then(|it| add(&mut total, it)).map_err(|cause| {
             Failure::Refused(format!(
                 "{cause}. Until then, the command {}. Run it again to continue",

@@ -153,7 +153,7 @@ pub(crate) async fn run(args: RedriveArgs, mut target: Target) -> Result<(), Fai
         return report(&decode(&job)?, None, target.json);
     }
     let to = flags.to.clone();
-    let start = flags.into_start(&source, args.count, args.reclassify)?;
+    let start = flags.into_start(&source, args.count, args.reclassify);
     let job: Job = decode(&redrives.run(&start).await?)?;
     let is_forbidden = skipped(&job, "destination_forbidden") > 0 && job.state == State::Done;
     if is_forbidden
@@ -205,14 +205,7 @@ impl JobArgs {
         }
     }
 
-    fn into_start(self, source: &Source, count: Option<u64>, mode: Mode) -> Result<Start, Failure> {
-        if source.subset == Subset::Unchecked && self.to.is_some() {
-            return Err(Failure::Refused(format!(
-                "this broker cannot tell the dead letters in {:?} from live jobs; complete \
-                 its upgrade to 0.1.3, or name the dead-letter queue and pass --exact",
-                source.queue
-            )));
-        }
+    fn into_start(self, source: &Source, count: Option<u64>, mode: Mode) -> Start {
         let mut filter = self.filter.into_api();
         filter.dead_letters = source.subset == Subset::DeadLetters;
         filter.origin = filter.origin.or_else(|| source.origin().map(str::to_owned));
@@ -222,14 +215,14 @@ impl JobArgs {
             .origin
             .clone()
             .filter(|it| parent.is_some_and(|parent| parent != it));
-        Ok(Start {
+        Start {
             to: self.to.or(origin),
             filter,
             count,
             rate: self.rate,
             dry_run: self.dry_run,
             reclassify: Some(mode.to_api()),
-        })
+        }
     }
 }
 

@@ -45,8 +45,8 @@ impl TenantClient {
         // Without the body, the broker takes the placeholder for a tenant, which has nothing.
         if response.get("key").is_some_and(|it| it == KEY_IN_BODY) && self.key != KEY_IN_BODY {
             return Err(Failure::Refused(format!(
-                "the broker did not read the key of {} bytes from the request's body; upgrade it \
-                 to this release, and check that no proxy drops the body of a GET request",
+                "the broker did not read the key of {} bytes from the request's body; check \
+                 that no proxy drops the body of a GET request",
                 self.key.len()
             )));
         }
@@ -58,12 +58,9 @@ impl TenantClient {
         decode(&self.read("?all=true").await?)
     }
 
-    /// Also reports which queues remember finished jobs. Release 0.1.4 refuses that parameter.
+    /// Also reports which queues remember finished jobs.
     pub(super) async fn with_history(&self) -> Result<Tenant, Failure> {
-        match self.read("?all=true&history=true").await {
-            Ok(response) => decode(&response),
-            Err(_) => self.in_all_queues().await,
-        }
+        decode(&self.read("?all=true&history=true").await?)
     }
 
     /// Names the overrides that may be the tenant's, to a client that may list them.

@@ -127,7 +127,7 @@ impl HttpClient {
         self.call(Method::DELETE, path, None).await
     }
 
-    /// Calls a route that an older release lacks, whose 404 must not read as a missing object.
+    /// Calls a route whose `not_found` means that the broker lacks the route, not an object.
     pub(crate) async fn call_recent(
         &self,
         method: Method,
@@ -135,10 +135,7 @@ impl HttpClient {
         request_body: Option<&Value>,
     ) -> Result<Value, Failure> {
         let answer = self.call_unless("not_found", method, path, request_body);
-        let text = "this broker does not support the command; upgrade it to this release";
-        answer
-            .await?
-            .ok_or_else(|| Failure::Refused(text.to_owned()))
+        answer.await?.ok_or_else(missing_route)
     }
 
     /// `None` if the broker refuses the request with this error code.
@@ -348,6 +345,12 @@ fn authorization(credentials: &Credentials) -> Vec<u8> {
 async fn error_body(body: Incoming) -> Value {
     let body = read_body(body, RESPONSE_BYTES_MAX).await;
     serde_json::from_slice(&body.unwrap_or_default()).unwrap_or_default()
+}
+
+fn missing_route() -> Failure {
+    let text = "this broker does not support the command; upgrade it, and in a cluster run `tanda \
+                cluster finalize`";
+    Failure::Refused(text.to_owned())
 }
 
 /// Converts an error body of either format to a failure.

@@ -8,7 +8,7 @@ use serde_json::Value;
 use tanda_api::upgrade::{PATH, Protocol};
 use tanda_client::Dial;
 
-use super::{HttpClient, error_body, refusal, segment};
+use super::{HttpClient, error_body, missing_route, refusal, segment};
 use crate::{
     connect::{login::Credentials, token_file::TokenFile},
     failure::Failure,
@@ -107,7 +107,7 @@ fn explain(api: &HttpClient, protocol: Protocol, status: StatusCode, body: &Valu
         Protocol::FireMq | Protocol::Amaquet => token,
     };
     let advice = match body.pointer("/error/code").and_then(Value::as_str) {
-        Some("not_found") => "the broker is too old for that, so upgrade it",
+        Some("not_found") => return missing_route(),
         Some("upgrades_disabled") => {
             "the broker's option no_http_upgrades forbids that, so unset it"
         }

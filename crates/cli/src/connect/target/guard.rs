@@ -107,7 +107,7 @@ impl Reached {
             // A proxy may refuse the request, which has no credentials.
             (None, None) if own == others => Ok(true),
             (None, None) => Err(Failure::Refused(format!(
-                "neither {own} nor {others} reports the identity of Tanda 0.1.2 or later"
+                "neither {own} nor {others} reports the identity of a Tanda broker"
             ))),
         }
     }

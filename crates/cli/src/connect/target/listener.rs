@@ -77,7 +77,7 @@ impl Listener {
         })
     }
 
-    /// `None` if the listener belongs to Tanda 0.1.1 or to another program.
+    /// `None` if the listener belongs to another program.
     pub(super) async fn identity(&self) -> Result<Option<Identity>, Failure> {
         if self.protocol == Protocol::Http {
             let address = HttpAddress {

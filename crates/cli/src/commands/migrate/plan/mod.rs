@@ -168,22 +168,14 @@ impl Plan {
         let lines = BTreeSet::from_iter(imported.rejected);
         let entries = imported.refused_entries.iter();
         let reasons: BTreeMap<_, _> = entries.map(|it| (&it.entry, &it.reason)).collect();
-        let reason_of = |label: &String| {
-            if !reasons.is_empty() {
-                return reasons.get(label).map(|reason| reason.as_str());
-            }
-            // Release 0.1.2 reports only the lines.
-            let start = format!("{label}: ");
-            lines.range(start.clone()..).next()?.strip_prefix(&start)
-        };
         let (mut refused, mut queues) = (BTreeSet::new(), BTreeMap::new());
         for (list, entry) in self.document.entries() {
             let label = report_label(list, entry);
-            let Some(reason) = reason_of(&label) else {
+            let Some(reason) = reasons.get(&label) else {
                 continue;
             };
             if list == "queues" {
-                queues.insert(name_in(entry, "name"), reason.to_owned());
+                queues.insert(name_in(entry, "name"), (*reason).clone());
             } else {
                 refused.insert(label);
             }

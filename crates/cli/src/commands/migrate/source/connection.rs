@@ -79,7 +79,7 @@ impl Connection {
         })
     }
 
-    /// `None` unless the listener belongs to Tanda 0.1.2 or later.
+    /// `None` unless the listener belongs to Tanda.
     pub(super) async fn identity(mut self) -> Result<Option<Identity>, Error> {
         self.output.extend(identity::REQUEST);
         self.flush().await?;

@@ -150,7 +150,7 @@ async fn check_not_target(
     let address = target.authority();
     match target.identity().await? {
         None => Err(Error::Permanent(format!(
-            "the target at {address} is not Tanda 0.1.2 or later; name the target with --url"
+            "the target at {address} is not Tanda; name the target with --url"
         ))),
         Some(it) if source.is_some_and(|source| source.is_same_broker(&it)) => {
             Err(Error::Permanent(format!(
