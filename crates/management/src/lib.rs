@@ -1,7 +1,5 @@
 //! The HTTP API with the web UI, definitions, and explanations of why messages wait. It reaches
 //! queues only through [`tanda_runtime::client::LocalClient`].
-//!
-//! Programs should depend on `tanda-server`, which re-exports the stable part of this crate.
 
 mod admin;
 mod arguments;

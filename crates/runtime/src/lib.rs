@@ -1,7 +1,5 @@
 //! Runs the deterministic crates on a real machine: threads, the disk, the clock, links between
 //! nodes, configuration, logins and the in-process client.
-//!
-//! Programs should depend on `tanda-server`, which re-exports the stable part of this crate.
 
 pub mod client;
 pub mod clock;

@@ -16,7 +16,6 @@ mod fila_listener;
 mod fila_streams;
 mod firemq_web;
 mod keys;
-mod public_api;
 mod scripts;
 mod tls;
 mod tls_files;

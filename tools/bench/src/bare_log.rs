@@ -10,7 +10,7 @@ use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use tanda_server::RealDisk;
+use tanda_runtime::storage::disk::RealDisk;
 use tanda_wal::{Config, FlushJob, FlushOutcome, Log, Lsn};
 
 use crate::counters::Latencies;

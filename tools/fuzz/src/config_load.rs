@@ -7,7 +7,9 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use tanda_server::config::{ConfigError, Kind, Loaded, OPTIONS, OptionSpec, Source, Sources, load};
+use tanda_runtime::config::{
+    ConfigError, Kind, Loaded, OPTIONS, OptionSpec, Source, Sources, load,
+};
 
 use crate::script::Script;
 

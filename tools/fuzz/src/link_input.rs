@@ -5,7 +5,7 @@
 //! the rest is the stream.
 
 use tanda_cluster::TrafficClass;
-use tanda_server::link_codec::{Decoder, Greeting, Handshake, Refusal, header};
+use tanda_runtime::cluster::link::codec::{Decoder, Greeting, Handshake, Refusal, header};
 
 const PACKET_BYTES_MAX: [usize; 4] = [1, 64, 1024, u32::MAX as usize];
 /// The decoder's buffer may be twice what has arrived and the room for one read.

@@ -1,6 +1,6 @@
 //! The first bytes from a trusted proxy, arriving in pieces.
 
-use tanda_server::proxy_header::{BYTES_MAX, ProxyHeader};
+use tanda_runtime::listen::proxy_header::{BYTES_MAX, ProxyHeader};
 
 /// Checks that the result does not depend on how the bytes are split.
 ///

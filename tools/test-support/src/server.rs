@@ -7,10 +7,8 @@ use std::{
 };
 
 use serde_json::Value;
-use tanda_server::{
-    Server,
-    config::{self, Config, Sources},
-};
+use tanda_runtime::config::{self, Config, Sources};
+use tanda_server::Server;
 use tokio::runtime::Runtime;
 
 use crate::{

@@ -7,7 +7,7 @@ use crate::tree::{SourceFile, resolve};
 use crate::workspace::Package;
 
 /// The crates that users may depend on or install, as `docs/reference/sdks.md` lists them.
-const PUBLIC: &[&str] = &["tanda-cli", "tanda-client", "tanda-server", "tanda-wire"];
+const PUBLIC: &[&str] = &["tanda-cli", "tanda-client", "tanda-server"];
 const DETERMINISTIC_CLIPPY: &str = "crates/clippy-deterministic.toml";
 const INTERNAL_NOTICE: &str = "Internal: no stable API.";
 
@@ -95,15 +95,15 @@ mod tests {
             normal: Vec::new(),
             roots: Vec::new(),
         };
-        vec![package("tanda-wire"), package("tanda-wal")]
+        vec![package("tanda-client"), package("tanda-wal")]
     }
 
     #[test]
     fn a_missing_or_misplaced_internal_notice_is_found() {
-        let (wire, wal) = ("crates/wire/Cargo.toml", "crates/wal/Cargo.toml");
-        for (notice, wrong) in [("", wal), (INTERNAL_NOTICE, wire)] {
+        let (client, wal) = ("crates/client/Cargo.toml", "crates/wal/Cargo.toml");
+        for (notice, wrong) in [("", wal), (INTERNAL_NOTICE, client)] {
             let text = format!("description = \"A crate. {notice}\"\n");
-            let files = [wire, wal].map(|path| SourceFile::new(path, &text));
+            let files = [client, wal].map(|path| SourceFile::new(path, &text));
             let findings = internal_notices(&packages(), &files);
             assert_eq!(findings.len(), 1);
             assert_eq!(findings[0].path, wrong);
@@ -113,7 +113,7 @@ mod tests {
     #[test]
     fn a_crate_without_lints_is_found() {
         let files = [
-            SourceFile::new("crates/wire/Cargo.toml", "[lints]\nworkspace = true\n"),
+            SourceFile::new("crates/client/Cargo.toml", "[lints]\nworkspace = true\n"),
             SourceFile::new(
                 "crates/wal/Cargo.toml",
                 "[lints]\n\n[features]\nworkspace = true\n",

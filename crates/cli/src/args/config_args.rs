@@ -6,7 +6,7 @@ use std::{
 };
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
-use tanda_server::config::{self, ConfigErrors, Kind, Loaded, OPTIONS, OptionSpec, Sources};
+use tanda_runtime::config::{self, ConfigErrors, Kind, Loaded, OPTIONS, OptionSpec, Sources};
 
 use crate::{
     connect::variables,

@@ -10,7 +10,7 @@ use std::{
 
 use clap::Args;
 use serde_json::json;
-use tanda_server::OmittedKey;
+use tanda_runtime::recovery::restore::{self, OmittedKey, check_backup};
 
 use crate::{
     connect::{Target, credentials::UnusedKeyArgs},
@@ -110,7 +110,7 @@ async fn write(
     let bytes = download(api, file).await?;
     file.sync_all().map_err(failed("write"))?;
     let again = File::open(partial).map_err(failed("read"))?;
-    let checked = tanda_server::check_backup(BufReader::new(again));
+    let checked = check_backup(BufReader::new(again));
     let records = checked.map_err(|error| {
         Failure::Refused(format!(
             "the backup cannot be used: {error}; check the broker's log for the cause"
@@ -156,7 +156,7 @@ pub(crate) fn restore(args: &RestoreArgs, json: bool) -> Result<(), Failure> {
         let failed = |error| Failure::io(format!("open {}", args.file.display()), error);
         Box::new(File::open(&args.file).map_err(failed)?)
     };
-    let (restored, omitted) = tanda_server::restore(BufReader::new(file), &args.data_dir)
+    let (restored, omitted) = restore::restore(BufReader::new(file), &args.data_dir)
         .map_err(|error| Failure::Refused(error.to_string()))?;
     let mut omitted_keys = Vec::new();
     for OmittedKey { vhost, name } in omitted {

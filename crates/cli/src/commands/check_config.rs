@@ -6,7 +6,8 @@ use std::{
     process::ExitCode,
 };
 
-use tanda_server::config::Loaded;
+use tanda_management::definitions::check_definitions;
+use tanda_runtime::{config::Loaded, login::oauth::TokenVerifier};
 use tanda_text::escape_controls;
 
 use crate::{
@@ -30,8 +31,8 @@ fn check(args: &ConfigArgs) -> Result<ExitCode, Box<dyn Error>> {
     let warnings = tanda_server::check_tls_files(&loaded.config)?;
     warnings.iter().for_each(warn);
     let one_line = |problem: String| escape_controls(&problem).into_owned();
-    tanda_server::TokenVerifier::load(&loaded.config).map_err(one_line)?;
-    let definitions = tanda_server::check_definitions(&loaded.config).map_err(one_line)?;
+    TokenVerifier::load(&loaded.config).map_err(one_line)?;
+    let definitions = check_definitions(&loaded.config).map_err(one_line)?;
     for skipped in &definitions.skipped {
         note(format_args!("warning: load_definitions: {skipped}"));
     }

@@ -108,7 +108,7 @@ fn read(path: &Path, verb: &str) -> Result<Value, Failure> {
         fs::read(path).map(|all| bytes = all)
     };
     read.map_err(|error| Failure::io(format!("read {shown}"), error))?;
-    tanda_server::parse_definitions(&bytes)
+    tanda_management::definitions::parse_definitions(&bytes)
         .map(Value::Object)
         .map_err(|problem| Failure::Usage(format!("cannot {verb} {shown}: {problem}")))
 }

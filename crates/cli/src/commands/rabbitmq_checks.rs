@@ -13,7 +13,7 @@ use clap::{Parser, Subcommand, error::ErrorKind};
 use hyper::StatusCode;
 use serde_json::json;
 use tanda_api::health::Health;
-use tanda_server::config::{Config, Source};
+use tanda_runtime::config::{Config, Source};
 use tokio::{
     net::TcpStream,
     time::{sleep, timeout},

@@ -2,7 +2,7 @@
 
 use std::{process::ExitCode, sync::mpsc, thread, time::Duration};
 
-use tanda_server::config::LogFormat;
+use tanda_runtime::config::LogFormat;
 
 use crate::{args::config_args::ConfigArgs, text::note_lines};
 

@@ -5,7 +5,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use tanda_server::config::{RabbitMqEnvironment, RabbitMqFiles, Source};
+use tanda_runtime::{
+    config::{RabbitMqEnvironment, RabbitMqFiles, Source},
+    host::platform::memory_bytes,
+};
 
 use super::is_in_image;
 use crate::connect::variables;
@@ -54,7 +57,7 @@ pub(crate) fn read(
     }
     read_plugins(&mut environment);
     let files = RabbitMqFiles {
-        memory_bytes: files.first().and_then(|_| tanda_server::memory_bytes()),
+        memory_bytes: files.first().and_then(|_| memory_bytes()),
         is_in_image: is_in_image(),
         files,
     };

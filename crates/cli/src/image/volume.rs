@@ -7,7 +7,7 @@ use std::{
 };
 
 use rustix::fs::{Access, access};
-use tanda_server::config::{Loaded, RabbitMqEnvironment, Source};
+use tanda_runtime::config::{Loaded, RabbitMqEnvironment, Source};
 
 /// The volume that the image declares.
 const OWN: &str = "/var/lib/tanda";

@@ -4,7 +4,7 @@ use std::{env, path::PathBuf};
 
 use clap::Args;
 use serde_json::{Value, json};
-use tanda_server::{Inspection, RepairError, salvage::AbsentQueue};
+use tanda_runtime::recovery::repair::{AbsentQueue, Inspection, RepairError};
 
 use crate::{
     connect::credentials::UnusedKeyArgs,

@@ -89,7 +89,6 @@ impl Config {
 
     /// The plaintext and the TLS listener of each protocol: its name, and its address unless it is
     /// disabled.
-    #[doc(hidden)]
     pub fn listener_addresses(&self) -> [[(&'static str, Option<SocketAddr>); 2]; 6] {
         let host = self.bind.unwrap_or_else(|| Ipv4Addr::LOCALHOST.into());
         let plain = |name, is_off: bool, addr| (name, (!is_off).then_some(addr));
@@ -215,7 +214,6 @@ impl Config {
     }
 
     /// Whether `bind` opens the broker to other machines, and so turns `auth.enabled = auto` on.
-    #[doc(hidden)]
     pub fn bind_requires_credentials(&self) -> bool {
         let is_public = self.bind.is_some_and(|host| !host.is_loopback());
         is_public && !self.allow_unauthenticated && self.auth_enabled == Authenticate::Auto

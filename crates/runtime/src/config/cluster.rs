@@ -22,7 +22,6 @@ pub struct PeerAddress {
 
 impl Config {
     /// The address that other nodes dial, given the one that the cluster listener is bound to.
-    #[doc(hidden)]
     pub fn cluster_address(&self, bound: SocketAddr) -> PeerAddress {
         let (host, port) =
             parse(&self.cluster_advertise).unwrap_or_else(|_empty| (host_of(bound.ip()), None));
@@ -31,7 +30,6 @@ impl Config {
     }
 
     /// The distinct addresses in `cluster.join`. It may list `own`, so that all nodes can share it.
-    #[doc(hidden)]
     pub fn cluster_peers(&self, own: &str) -> Vec<String> {
         let parsed = self.cluster_join.iter().filter_map(|it| parse(it).ok());
         let peers = parsed.filter_map(|(host, port)| Some(format!("{host}:{}", port?)));

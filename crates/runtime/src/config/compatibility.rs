@@ -20,7 +20,6 @@ pub enum Compatibility {
 
 /// The settings that a [`Compatibility`] stands for.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Behaviour {
     /// The version that AMQP clients and the management API see.
     pub rabbitmq_version: &'static str,
@@ -50,7 +49,6 @@ impl Compatibility {
     }
 
     /// Resolves the option.
-    #[doc(hidden)]
     #[must_use]
     pub fn behaviour(self) -> Behaviour {
         let is_rabbitmq = self != Self::Tanda;

@@ -13,16 +13,14 @@ const NAME_BYTES_MAX: usize = 255;
 /// The administrator that a new data directory starts with. The default is guest on `/`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DefaultUser {
-    #[doc(hidden)]
+    /// The user's name.
     pub name: String,
     pub(crate) password: String,
-    #[doc(hidden)]
+    /// The virtual host on which the user gets all permissions.
     pub vhost: String,
     /// The variables set the name or the password, so the user may log in from other machines.
-    #[doc(hidden)]
     pub is_remote: bool,
     /// RabbitMQ's settings load definitions, which take the user's place.
-    #[doc(hidden)]
     pub is_skipped: bool,
 }
 
@@ -48,7 +46,6 @@ impl fmt::Debug for DefaultUser {
 
 impl DefaultUser {
     /// Whether this is guest with the password that everyone knows.
-    #[doc(hidden)]
     pub fn is_default_login(&self) -> bool {
         self.name == GUEST && self.password == GUEST
     }

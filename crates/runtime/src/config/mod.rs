@@ -7,7 +7,6 @@ mod address;
 mod check;
 mod cluster;
 mod compatibility;
-#[doc(hidden)]
 pub mod default_listener;
 mod default_user;
 mod document;
@@ -22,17 +21,13 @@ mod setting;
 mod users;
 
 pub use crate::credentials::normalize_tag;
-#[doc(hidden)]
 pub use cluster::PeerAddress;
-#[doc(hidden)]
-pub use compatibility::Behaviour;
-pub use compatibility::Compatibility;
+pub use compatibility::{Behaviour, Compatibility};
 pub use default_user::DefaultUser;
 pub use document::markdown;
 pub use load::{ConfigError, ConfigErrors, Loaded, Source, Sources, load};
 pub use networks::Networks;
 pub use options::{Config, OPTIONS, OptionSpec};
-#[doc(hidden)]
 pub use rabbitmq::{RabbitMqEnvironment, RabbitMqFiles};
 pub use setting::{
     Authenticate, BackoffShape, ByteSize, CertificateName, ClientAuth, ConfiguredSecret, Kind,

@@ -4,7 +4,8 @@
 
 use std::{collections::BTreeMap, fmt, path::Path, sync::Arc};
 
-use tanda_cluster::{Survivor, recreate_groups};
+pub use tanda_cluster::Survivor;
+use tanda_cluster::recreate_groups;
 use tanda_model::GroupId;
 use tanda_node::NodeConfig;
 use tanda_wal::Disk;

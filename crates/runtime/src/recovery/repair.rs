@@ -10,15 +10,14 @@ use std::{
 };
 
 use tanda_cluster::Survivor;
+pub use tanda_engine::{AbsentQueue, record_kind};
 use tanda_model::{EngineConfig, GroupId};
+pub use tanda_node::Salvaged;
 use tanda_node::{
-    Follower, Node, NodeConfig, OpenError, Restore, RestoreError, Salvage, SalvageError, Salvaged,
+    Follower, Node, NodeConfig, OpenError, Restore, RestoreError, Salvage, SalvageError,
 };
-use tanda_wal::{
-    Disk, DiskError,
-    inspect::{Overlay, Survey},
-    stored_segment_bytes,
-};
+pub use tanda_wal::inspect::{Fault, FileReport, Survey};
+use tanda_wal::{Disk, DiskError, inspect::Overlay, stored_segment_bytes};
 
 use crate::{
     clock::{anchor_file, wall_now},

@@ -169,7 +169,9 @@ impl DataDir {
 
     /// Gives the directory a new log ID if it has no log. A cluster's node that has lost its log
     /// must not return under its old identity, because it has forgotten its votes.
-    #[doc(hidden)]
+    ///
+    /// # Errors
+    /// If the directory cannot be read or written.
     pub fn renew_if_empty(self) -> Result<Self, DataDirError> {
         let path = self.path.clone();
         let is_empty = self
@@ -187,7 +189,9 @@ impl DataDir {
     }
 
     /// The log's segment size and space settings. A new log is sized to the volume.
-    #[doc(hidden)]
+    ///
+    /// # Errors
+    /// If the log's directory cannot be opened, or its volume cannot be measured.
     pub fn layout(&self) -> Result<Layout, DataDirError> {
         let disk = self.shard()?;
         let volume = disk.volume().map_err(failed(&self.path, "measure"))?;
@@ -221,7 +225,6 @@ impl DataDir {
     ///
     /// # Errors
     /// If the file is damaged, or cannot be read or written.
-    #[doc(hidden)]
     pub fn node_key(&self) -> Result<NodeKey, DataDirError> {
         let failed = |action| failed(&self.path, action);
         let path = self.path.join(NODE_KEY);

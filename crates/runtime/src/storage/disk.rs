@@ -47,7 +47,6 @@ impl DirLock {
     ///
     /// # Errors
     /// `WouldBlock` if another process holds the lock.
-    #[doc(hidden)]
     pub fn take(path: &Path) -> io::Result<Self> {
         let dir = File::open(path)?;
         match dir.try_lock() {

@@ -6,6 +6,7 @@ mod storage;
 
 use std::fmt;
 
+use tanda_management::definitions::check_definitions;
 use tanda_runtime::{
     config::{Config, Loaded},
     host::{open_files, platform},
@@ -78,7 +79,7 @@ fn check_configuration(loaded: &Loaded, report: &mut Report) {
         Ok(found) => warnings.extend(found),
         Err(error) => errors.push(error.to_string()),
     }
-    match crate::check_definitions(config) {
+    match check_definitions(config) {
         Ok(check) => {
             let skipped = check.skipped.iter();
             warnings.extend(skipped.map(|it| format!("load_definitions: {it}")));

@@ -1,6 +1,6 @@
 //! Seeds for `link_input` and `member_packets`.
 
-use tanda_server::link_codec::header;
+use tanda_runtime::cluster::link::codec::header;
 
 use super::{Seed, seed};
 

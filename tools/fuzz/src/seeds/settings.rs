@@ -1,6 +1,6 @@
 //! Seeds of `config_load`.
 
-use tanda_server::config::OPTIONS;
+use tanda_runtime::config::OPTIONS;
 
 use super::{Seed, byte_of, seed, short};
 use crate::config_load::{ConfigPart, VALUES};

@@ -2,7 +2,7 @@
 
 use tanda_fuzz::config_load::{check_mistake, option};
 use tanda_fuzz::script::Script;
-use tanda_server::config::{ConfigError, OPTIONS, Source};
+use tanda_runtime::config::{ConfigError, OPTIONS, Source};
 
 #[test]
 fn every_option_is_drawn_by_one_byte() {

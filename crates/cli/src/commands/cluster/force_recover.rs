@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde_json::json;
-use tanda_server::{ForceRefused, Survivor, force_recover};
+use tanda_runtime::recovery::force_recover::{ForceRefused, Survivor, force_recover};
 
 use crate::{
     failure::Failure,

@@ -11,7 +11,7 @@ use clap::Args;
 use hyper::Method;
 use serde_json::json;
 use tanda_api::import::RestoredMessages;
-use tanda_server::queue_backup::{QueueBackup, QueueBackupError, Selection};
+use tanda_runtime::recovery::queue_backup::{QueueBackup, QueueBackupError, Selection};
 
 use crate::{
     connect::{KeepAlive, Target, decode, queue_path, refusal},

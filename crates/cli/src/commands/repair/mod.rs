@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 use serde_json::{Value, json};
-use tanda_server::salvage::Fault;
+use tanda_runtime::recovery::repair::Fault;
 
 /// Works on the data directory of a stopped broker and never modifies it.
 #[derive(Subcommand, Debug)]

@@ -4,9 +4,9 @@ use std::{collections::BTreeMap, process::ExitCode};
 
 use clap::Args;
 use serde_json::{Value, json};
-use tanda_server::{
-    ReadOnlyDisk,
-    salvage::{FileReport, Survey, record_kind},
+use tanda_runtime::{
+    recovery::repair::{FileReport, Survey, record_kind},
+    storage::read_only_disk::ReadOnlyDisk,
 };
 
 use super::fault_json;

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde_json::{Value, json};
-use tanda_server::{Verdict, salvage::Salvaged};
+use tanda_runtime::recovery::repair::{Salvaged, Verdict};
 
 use super::fault_json;
 use crate::{

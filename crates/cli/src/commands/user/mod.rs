@@ -116,7 +116,7 @@ fn path(name: &str) -> String {
 fn split_tags(arguments: &[String]) -> Vec<String> {
     let lists = arguments.iter().map(String::as_str);
     let tags = lists.flat_map(tanda_text::split_list);
-    tags.map(tanda_server::config::normalize_tag)
+    tags.map(tanda_runtime::config::normalize_tag)
         .map(str::to_owned)
         .collect()
 }

@@ -2,7 +2,7 @@
 
 use std::{net::TcpListener, process::Command};
 
-use tanda_server::config::OPTIONS;
+use tanda_runtime::config::OPTIONS;
 use tanda_test_support::{TempDir, certificates::Identity, temp_path};
 
 use super::pages;

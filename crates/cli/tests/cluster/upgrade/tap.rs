@@ -5,7 +5,7 @@ use std::{error::Error, sync::mpsc::Sender};
 use bytes::Bytes;
 use rustls::ConnectionCommon;
 use tanda_cluster::PROTOCOL_VERSION;
-use tanda_server::link_codec::{Decoder, Greeting, Handshake};
+use tanda_runtime::cluster::link::codec::{Decoder, Greeting, Handshake};
 use tokio::{
     io::{self, AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
