@@ -233,7 +233,7 @@ def test_what_has_no_effect_is_named_at_any_log_level(start: Start, tmp_path: Pa
     file(etc / "conf.d/2.conf", "log.console.level = error\ncluster_name = a\n")
     file(etc / "conf.d/3.txt", "heartbeat = 1")
     file(etc / "rabbitmq.config", "[{ra, [{wal_max_size_bytes, 1}]}].")
-    file(etc / "enabled_plugins", "").write_bytes(b"% \xe9\n[rabbitmq_management,rabbitmq_mqtt].")
+    file(etc / "enabled_plugins", "% A comment\n[rabbitmq_management,rabbitmq_mqtt].")
     container = running(start({ETC: etc}, RABBITMQ_NODENAME="a@b"))
     others = ["cluster_name", "3.txt", "ra.wal_max_size_bytes", "RABBITMQ_NODENAME"]
     assert [it for it in directories + others if f"{it} has no effect" not in container.log()] == []

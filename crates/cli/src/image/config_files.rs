@@ -22,7 +22,7 @@ pub(crate) type Unreadable = (PathBuf, io::Error);
 pub(crate) fn environment() -> Result<RabbitMqEnvironment, Unreadable> {
     let mut environment = RabbitMqEnvironment::new(&variables(), is_in_image());
     if let Some(path) = find_optional(&mut environment, "CONF_ENV_FILE", "rabbitmq-env.conf") {
-        let text = read_lossy(&path).map_err(|error| (path.clone(), error))?;
+        let text = tanda_text::read_file(&path).map_err(|error| (path.clone(), error))?;
         environment.add_env_file(&path.display().to_string(), &text);
     }
     Ok(environment)
@@ -55,7 +55,7 @@ pub(crate) fn read(
             files.extend(text.map(|it| (file.display().to_string(), it)));
         }
     }
-    read_plugins(&mut environment);
+    read_plugins(&mut environment)?;
     let files = RabbitMqFiles {
         memory_bytes: files.first().and_then(|_| memory_bytes()),
         is_in_image: is_in_image(),
@@ -64,17 +64,20 @@ pub(crate) fn read(
     Ok((files, environment))
 }
 
-fn read_plugins(environment: &mut RabbitMqEnvironment) {
+fn read_plugins(environment: &mut RabbitMqEnvironment) -> Result<(), Unreadable> {
     let Some(path) = find_optional(environment, "ENABLED_PLUGINS_FILE", "enabled_plugins") else {
-        return;
+        return Ok(());
     };
     let name = path.display().to_string();
-    match read_lossy(&path) {
+    match tanda_text::read_file(&path) {
         Ok(text) => environment.plugins_file = Some((name, text)),
+        // RabbitMQ would apply this file, and it may restrict access.
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => return Err((path, error)),
         Err(error) => environment.warnings.push(format!(
             "{name} has no effect, because it cannot be read: {error}; correct or remove it"
         )),
     }
+    Ok(())
 }
 
 /// The paths that a variable names, or else those of the `usual` files that exist.
@@ -177,15 +180,6 @@ fn read_conf(path: &Path, warnings: &mut Vec<String>) -> io::Result<Option<Strin
     }
     warnings.push(skipped_directory(path));
     Ok(None)
-}
-
-/// A shell or Erlang accepts a comment in any encoding.
-fn read_lossy(path: &Path) -> io::Result<String> {
-    let bytes = fs::read(path)?;
-    match tanda_text::decode(&bytes) {
-        Err(tanda_text::DecodeError::NotUtf8 { .. }) => Ok(String::from_utf8_lossy(&bytes).into()),
-        decoded => Ok(decoded?.into_owned()),
-    }
 }
 
 fn missing(source: &Source, path: &Path) -> String {

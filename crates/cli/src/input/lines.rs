@@ -2,12 +2,11 @@
 
 use std::{
     io::{self, BufRead, BufReader, IsTerminal, Read},
-    thread,
+    mem, thread,
 };
 
 use bytes::Bytes;
 use clap::Args;
-use tanda_text::Utf8Reader;
 use tokio::sync::mpsc;
 
 use super::messages::{BATCH_MESSAGES, Batch};
@@ -19,14 +18,13 @@ const BATCH_BYTES: usize = 256 << 10;
 const BATCHES_AHEAD: usize = 4;
 /// Maximum line length. A broker's default message size limit is lower.
 const LINE_BYTES_MAX: u64 = 256 << 20;
-const RAW_HINT: &str = "--raw sends the bytes unchanged";
 
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub(crate) struct LineArgs {
     /// Do not send lines of standard input that are empty or hold only whitespace
     #[arg(long, conflicts_with = "messages")]
     skip_blank: bool,
-    /// Split standard input at LF and change nothing else: keep a BOM and CR, do not decode UTF-16
+    /// Split standard input at LF and change nothing else: keep a byte order mark and CR
     #[arg(long, conflicts_with = "messages")]
     raw: bool,
 }
@@ -52,22 +50,19 @@ impl LineArgs {
 }
 
 /// Batches the lines that have already arrived, so that typed input is sent immediately.
-struct Lines {
-    reader: BufReader<Box<dyn Read>>,
+struct Lines<R> {
+    reader: BufReader<R>,
     args: LineArgs,
+    is_at_start: bool,
 }
 
-impl Lines {
-    fn new(source: impl Read + 'static, args: LineArgs) -> Self {
-        let source: Box<dyn Read> = if args.raw {
-            Box::new(source)
-        } else {
-            Box::new(Utf8Reader::for_payloads(source, |what| {
-                note(format_args!("standard input: {what}; {RAW_HINT}"));
-            }))
-        };
-        let reader = BufReader::with_capacity(64 << 10, source);
-        Self { reader, args }
+impl<R: Read> Lines<R> {
+    fn new(source: R, args: LineArgs) -> Self {
+        Self {
+            reader: BufReader::with_capacity(64 << 10, source),
+            args,
+            is_at_start: true,
+        }
     }
 
     fn next_batch(&mut self) -> Result<Option<Batch>, Failure> {
@@ -97,14 +92,16 @@ impl Lines {
             .by_ref()
             .take(LINE_BYTES_MAX)
             .read_until(b'\n', &mut line)
-            .map_err(|source| {
-                if source.kind() == io::ErrorKind::InvalidData {
-                    Failure::Refused(format!("cannot read standard input: {source}; {RAW_HINT}"))
-                } else {
-                    Failure::io("read standard input", source)
-                }
+            .map_err(|source| Failure::io("read standard input", source))?;
+        if mem::take(&mut self.is_at_start) && !self.args.raw {
+            let rest = tanda_text::strip_bom(&line).map_err(|error| {
+                Failure::Refused(format!(
+                    "cannot read standard input: {error}, or send its bytes unchanged with --raw"
+                ))
             })?;
-        if read == 0 {
+            line = rest.to_vec();
+        }
+        if line.is_empty() {
             return Ok(None);
         }
         if line.pop_if(|last| *last == b'\n').is_some() {
@@ -130,7 +127,7 @@ mod tests {
     }
 
     fn batches_with(text: &[u8], args: LineArgs) -> Vec<Vec<Vec<u8>>> {
-        let mut lines = Lines::new(io::Cursor::new(text.to_vec()), args);
+        let mut lines = Lines::new(text, args);
         let next = || lines.next_batch().unwrap();
         std::iter::from_fn(next)
             .map(|batch| batch.iter().map(|line| line.to_vec()).collect())
@@ -146,10 +143,11 @@ mod tests {
     }
 
     #[test]
-    fn text_is_decoded_unless_raw_and_other_bytes_are_kept() {
+    fn the_bom_of_utf8_is_stripped_unless_raw_and_other_bytes_are_kept() {
         let bom = b"\xef\xbb\xbfa\r\nb\xff\n";
         assert_eq!(batches(bom).concat(), [&b"a"[..], b"b\xff"]);
-        assert_eq!(batches(b"\xff\xfea\0\r\0\n\0b\0").concat(), [b"a", b"b"]);
+        assert_eq!(batches(b"a\0\n\xff\xfe").concat(), [b"a\0", b"\xff\xfe"]);
+        assert!(batches(b"\xef\xbb\xbf").is_empty());
         let raw = LineArgs {
             raw: true,
             skip_blank: false,

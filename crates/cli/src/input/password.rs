@@ -17,7 +17,9 @@ pub(crate) fn from_file(path: &Path) -> Result<String, Failure> {
 
 /// The first line of standard input.
 pub(crate) fn from_stdin() -> Result<String, Failure> {
-    let line = tanda_text::read_lines(io::stdin()).next().transpose();
+    let line = tanda_text::read_lines(io::stdin().lock())
+        .next()
+        .transpose();
     let line = line.map_err(|error| Failure::io("read the password", error))?;
     Ok(checked(line.unwrap_or_default()))
 }

@@ -126,20 +126,6 @@ fn a_closed_output_pipe_does_not_stop_sending() {
 }
 
 #[test]
-fn a_conversion_of_the_input_is_noted() {
-    let broker = Broker::start();
-    broker.ok("queue create q");
-    for (input, is_noted) in [(&b"a\0b\0\n\0"[..], true), (b"a\0b\0c\0d\0", false)] {
-        let ran = run(broker.command("send q"), input);
-        assert_eq!(
-            (ran.code, ran.err.contains("--raw")),
-            (0, is_noted),
-            "{ran:?}"
-        );
-    }
-}
-
-#[test]
 fn a_priority_and_a_ttl_apply_or_are_refused() {
     let broker = Broker::start();
     broker.ok("queue create q");

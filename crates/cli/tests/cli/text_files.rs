@@ -1,4 +1,4 @@
-//! Every text input as Windows saves it: with a BOM and CRLF, in UTF-8 or UTF-16.
+//! Every text input as Windows saves it: with a BOM and CRLF, in UTF-8 or, for a file, in UTF-16.
 
 use std::fs;
 
@@ -37,7 +37,7 @@ fn every_input_gives_the_result_of_a_clean_one() {
             command
                 .env("TANDA_API_KEY_FILE", &key)
                 .env("TANDA_AMAQUET", broker.address("amaquet"));
-            let ran = run(command, &encode(input));
+            let ran = run(command, &utf8(input));
             assert_eq!(ran.code, 0, "{line}: {ran:?}");
             ran.out
         };
@@ -77,6 +77,31 @@ fn another_encoding_is_refused_with_the_position() {
         let said = ran.err.contains("not UTF-8 at line 2, column 4");
         assert!(ran.code == 1 && said, "{line}: {ran:?}");
     }
+    for variable in ["RABBITMQ_CONF_ENV_FILE", "RABBITMQ_ENABLED_PLUGINS_FILE"] {
+        let mut command = broker.command("check-config");
+        command.env(variable, &path);
+        let ran = run(command, b"");
+        let said = ran.err.contains("not UTF-8 at line 2, column 4");
+        assert!(ran.code == 1 && said, "{variable}: {ran:?}");
+    }
+}
+
+#[test]
+fn utf16_on_standard_input_is_refused_unless_it_is_sent_as_bytes() {
+    let broker = Broker::start();
+    broker.ok("queue create q");
+    for line in ["send q", "user add anna", "amaquet"] {
+        let mut command = broker.command(line);
+        command.env("TANDA_AMAQUET", broker.address("amaquet"));
+        let ran = run(command, &utf16("a\n"));
+        assert!(
+            ran.code == 1 && ran.err.contains("is UTF-16"),
+            "{line}: {ran:?}"
+        );
+    }
+    assert_eq!(run(broker.command("send q --raw"), &utf16("a")).code, 0);
+    let sent = broker.command("consume q --ack --raw --count 1").output();
+    assert_eq!(sent.unwrap().stdout, b"\xff\xfea\0\n");
 }
 
 #[test]

@@ -192,7 +192,7 @@ fn on_one_line(json: &str) -> String {
 fn lines() -> mpsc::Receiver<Result<String, Failure>> {
     let (sender, lines) = mpsc::channel(LINES_AHEAD);
     thread::spawn(move || {
-        for line in tanda_text::read_lines(io::stdin()) {
+        for line in tanda_text::read_lines(io::stdin().lock()) {
             let line = line.map_err(|source| Failure::io("read standard input", source));
             let ends = line.is_err();
             if sender.blocking_send(line).is_err() || ends {
