@@ -248,8 +248,8 @@ impl Delivery {
         .await
     }
 
-    /// Dead-letters the message with `error`, without a retry. Tanda 0.1.1 and other Fila brokers
-    /// treat this as a nack without a delay.
+    /// Dead-letters the message with `error`, without a retry. Other Fila brokers treat this as
+    /// a nack without a delay.
     ///
     /// # Errors
     /// Same as [`ack`](Self::ack).

@@ -120,12 +120,3 @@ def assert_python_declares(filter_fields):
 
 def camel(name):
     return re.sub("_(.)", lambda it: it[1].upper(), name)
-
-
-@pytest.mark.tcp_only
-def test_a_flag_that_is_off_is_not_sent_because_an_older_broker_refuses_it(connect):
-    with http_peer(*[(409, {})] * 2) as (url, requests):
-        manage = connect.management(url)
-        manage("remove", "q", filter={"state": "ready"}, force=False, forget_key=False).error()
-        manage("cancel", "q", message="7", force=False, forget_key=False).error()
-    assert [{"force", "forget_key"} & {*it.query, *it.body} for it in requests] == [set(), set()]

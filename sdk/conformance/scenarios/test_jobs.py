@@ -51,16 +51,11 @@ def test_a_send_creates_the_queue_and_stores_an_ordinary_message(jobs, broker, n
     has(message["headers"], **expected, **{"tanda-ttl-ms": str(LONG_MS)})
 
 
-def test_a_queue_is_created_without_a_type_header_that_the_broker_refuses(open_jobs, broker, name):
-    refusal = {"error": {"code": "bad_request", "message": "'type-header' needs cluster version 5"}}
-    with http_peer((400, refusal), (201, {})) as (url, requests):
+def test_a_broker_without_the_route_of_the_settings_needs_an_upgrade(open_jobs, broker, name):
+    with http_peer((404, {"error": {"code": "not_found", "message": "no endpoint"}})) as (url, _):
         jobs = open_jobs(url, addresses=[f"127.0.0.1:{broker.ports['fila']}"])
         jobs.define("a", name)
-        # The peer creates nothing, so the broker still lacks the queue.
-        jobs.try_send("a").error()
-    first, second = (it.body for it in requests)
-    assert "type-header" not in second
-    assert first == second | {"type-header": "tanda-job"}
+        assert "upgrade the broker" in jobs.try_send("a", priority=1).error()["message"]
 
 
 def test_an_idempotency_key_belongs_to_one_name_and_tenant(jobs, name):

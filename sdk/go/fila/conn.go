@@ -190,7 +190,7 @@ func (c *conn) RenewToken(ctx context.Context, token string) error {
 func (c *conn) Done() <-chan struct{} { return c.done }
 
 // read passes each answered batch to answered, until the connection fails. It calls disconnected
-// for the broker's Disconnect, and continues, because broker 0.1.5 sends replies after that frame.
+// for the broker's Disconnect, and continues, because a broker may send replies after that frame.
 func (c *conn) read(answered func(*conn, *batch), disconnected func(*conn)) error {
 	defer close(c.done)
 	defer c.socket.Close()

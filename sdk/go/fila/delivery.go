@@ -101,7 +101,7 @@ func (d *Delivery) Retry(ctx context.Context, delay time.Duration, reason string
 	return d.settle(ctx, filawire.Nack, link.Truncate(reason), &delay)
 }
 
-// Reject dead-letters the message without a retry. Broker 0.1.1 treats this as a nack.
+// Reject dead-letters the message without a retry. Other Fila brokers treat this as a nack.
 func (d *Delivery) Reject(ctx context.Context, reason string) error {
 	return d.settle(ctx, filawire.Nack, link.Truncate(rejectPrefix+reason), new(time.Duration))
 }

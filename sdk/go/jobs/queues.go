@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
@@ -21,8 +20,6 @@ const settingsLifetime = time.Minute
 
 // uniqueQueues has a key for each queue of which this process knows a unique job.
 var uniqueQueues sync.Map
-
-var errOldBroker = errors.New("this feature needs Tanda 0.1.5; upgrade the broker")
 
 // queues creates queues, and caches their settings.
 type queues struct {
@@ -58,13 +55,7 @@ func (q *queues) ensure(ctx context.Context, queue string, use func() error) err
 func (q *queues) create(ctx context.Context, queue string) error {
 	ctx, cancel := q.limit(ctx)
 	defer cancel()
-	settings := initialSettings(queue)
-	_, err := q.api.CreateQueue(ctx, queue, settings)
-	// A broker before 0.1.5, or a cluster that is not finalized, refuses this setting by name.
-	if errors.Is(err, manage.Code("bad_request")) && strings.Contains(err.Error(), "type-header") {
-		delete(settings, "type-header")
-		_, err = q.api.CreateQueue(ctx, queue, settings)
-	}
+	_, err := q.api.CreateQueue(ctx, queue, initialSettings(queue))
 	return err
 }
 
@@ -151,7 +142,7 @@ func (q *queues) read(ctx context.Context, queue string) (manage.JobSettings, er
 		if err == nil {
 			q.cache.Store(queue, cachedSettings{settings, time.Now().Add(settingsLifetime)})
 		} else if errors.Is(err, manage.Code("not_found")) {
-			err = fmt.Errorf("%w, or check the URL: %w", errOldBroker, err)
+			err = fmt.Errorf("%w; upgrade the broker, or check the URL", err)
 		}
 		return settings, err
 	})

@@ -179,13 +179,13 @@ func TestCloseEndsTheHTTPConnections(t *testing.T) {
 	})
 }
 
-func TestOnlyOptionsNeedANewBroker(t *testing.T) {
+func TestOnlyOptionsNeedTheRouteOfTheSettings(t *testing.T) {
 	b, requests := serve(t, `404 {"error":{"code":"not_found"}}`)
 	if _, err := b.adapt(t.Context(), fila.Message{Queue: "q"}); err != nil || requests.Load() > 0 {
 		t.Error(err, requests.Load())
 	}
 	_, err := b.adapt(t.Context(), fila.Message{Queue: "q", IdempotencyKey: "k"})
-	if !strings.Contains(fmt.Sprint(err), "0.1.5") {
+	if !strings.Contains(fmt.Sprint(err), "upgrade the broker") {
 		t.Error(err)
 	}
 }

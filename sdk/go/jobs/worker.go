@@ -3,7 +3,6 @@ package jobs
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -119,7 +118,7 @@ func (w *Worker) subscribe(ctx context.Context, r *router) (*fila.Worker, error)
 	settings, err := b.queues.read(ctx, queue)
 	if isRefusedLogin(err) { // The subscription decides whether this login may consume.
 		b.log.Warn("cannot read max-attempts, so IsLast ignores it", "queue", queue, "error", err)
-	} else if err != nil && !errors.Is(err, errOldBroker) {
+	} else if err != nil {
 		return nil, err
 	}
 	r.maxAttempts = int(settings.MaxAttempts)

@@ -97,7 +97,7 @@ func (c *Client) CreateQueue(
 	return err == nil, err
 }
 
-// JobSettings returns the settings that producers and consumers may read. It needs broker 0.1.5.
+// JobSettings returns the settings that producers and consumers may read.
 func (c *Client) JobSettings(ctx context.Context, queue string) (settings JobSettings, err error) {
 	r := request{method: http.MethodGet, path: c.path(queue, "job-settings")}
 	err = c.api.call(ctx, r, &settings)
@@ -400,7 +400,7 @@ func (c *Client) CancelJobBatch(ctx context.Context, id JobBatchID) (JobBatch, e
 }
 
 // BlockJobBatch cancels a batch, and the broker also removes later jobs of that name until the
-// queue forgets the batch. A broker before 0.1.5 refuses the request.
+// queue forgets the batch.
 func (c *Client) BlockJobBatch(ctx context.Context, id JobBatchID) (JobBatch, error) {
 	var response jobBatchResponse
 	query := url.Values{"fairness_key": {id.FairnessKey}, "block": {"true"}}

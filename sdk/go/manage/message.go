@@ -54,7 +54,6 @@ type CancelOptions struct {
 	ForgetKey bool
 }
 
-// query omits the flags that are off, because an older broker refuses their names.
 func (o CancelOptions) query() url.Values {
 	query := url.Values{}
 	if o.Force {

@@ -1,4 +1,4 @@
-"""Named jobs against scripted peers: the upgrade, older brokers, time limits and forks."""
+"""Named jobs against scripted peers: the upgrade, the settings, time limits and forks."""
 
 import json
 import os
@@ -113,11 +113,11 @@ def test_a_refused_upgrade_leaves_the_object_usable() -> None:
         job.send()
 
 
-def test_an_older_broker_takes_only_plain_sends() -> None:
+def test_only_options_need_the_route_of_the_settings() -> None:
     scripts = refuse(404, "not_found"), upgrade([])
     with peer(*scripts) as address, tanda.Jobs(f"http://{address}") as jobs:
         job = define(jobs)
-        with pytest.raises(tanda.ManagementError, match=r"0\.1\.5"):
+        with pytest.raises(tanda.ManagementError, match="upgrade the broker"):
             job.options(priority=1).send()
         job.send()
 

@@ -14,9 +14,11 @@ from queue_peer import QueuePeer, queue_peer
 import tanda
 from tanda._portal import Portal
 from tanda.fila._wire import Op
-from tanda.jobs._queues import Queues
+from tanda.jobs._queues import Queues, QueueSettings
+from tanda.management._records import decode_record
 
 REQUEUE = b"tanda:requeue"
+SETTINGS = decode_record(QueueSettings, {})
 
 
 class App:
@@ -65,7 +67,7 @@ class App:
 
 @pytest.fixture(params=[False, True], ids=["blocking", "asyncio"])
 def app(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[App]:
-    monkeypatch.setattr(Queues, "_read", lambda *_: None)
+    monkeypatch.setattr(Queues, "_read", lambda *_: SETTINGS)
     portal = Portal() if request.param else None
     with queue_peer() as peer:
         yield (app := App(peer, portal))
@@ -122,7 +124,7 @@ def test_a_job_waits_for_a_worker_that_is_starting(
 ) -> None:
     app.start("a", concurrency=2)
     may_subscribe = threading.Event()
-    monkeypatch.setattr(Queues, "_read", lambda *_: may_subscribe.wait(TIMEOUT) and None)
+    monkeypatch.setattr(Queues, "_read", lambda *_: may_subscribe.wait(TIMEOUT) and SETTINGS)
     app.start("b", wait=False)
     app.finish["b"].set()
     for name in "ba":

@@ -69,7 +69,10 @@ test("a removal sends misspelt fields, and reports its progress when it fails", 
   const { requests, management } = await serve(t, answers);
   const remove = () => management.remove("q", { fairnessKey: "", stat: "ready" }, { dry: true });
   await assert.rejects(remove(), { code: "removal_failed", message: /after 7 messages/ });
-  assert.match(requests[0], /{"dry":true,"filter":{"fairness_key":"","stat":"ready"}}$/);
+  assert.match(
+    requests[0],
+    /{"dry":true,"force":false,"forget_key":false,"filter":{"fairness_key":"","stat":"ready"}}$/,
+  );
   await assert.rejects(remove(), { name: "ConnectionError", outcomeUnknown: true });
 });
 

@@ -90,7 +90,7 @@ fn another_encoding_is_refused_with_the_position() {
 fn utf16_on_standard_input_is_refused_unless_it_is_sent_as_bytes() {
     let broker = Broker::start();
     broker.ok("queue create q");
-    for line in ["send q", "user add anna", "amaquet"] {
+    for line in ["send q", "user create anna", "amaquet"] {
         let mut command = broker.command(line);
         command.env("TANDA_AMAQUET", broker.address("amaquet"));
         let ran = run(command, &utf16("a\n"));

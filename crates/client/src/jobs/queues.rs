@@ -11,7 +11,7 @@ use serde::de::IgnoredAny;
 use super::cached::Cached;
 use super::hosts::Hosts;
 use super::peers::Peers;
-use super::settings::{Settings, TYPE_SETTING};
+use super::settings::Settings;
 use super::{JobError, JobMessage};
 use crate::management::{Management, ManagementError};
 
@@ -113,28 +113,19 @@ impl Queue {
 
     async fn read(self: Arc<Self>, old: Option<Arc<Settings>>) -> Result<Arc<Settings>, JobError> {
         match (self.hosts.get(&self.name, "job-settings").await, old) {
-            (Err(error), _) if error.has_code("not_found") => Ok(Arc::new(Settings::unsupported())),
+            (Err(error), _) if error.has_code("not_found") => Err(JobError::Invalid(format!(
+                "{error}; upgrade the broker, or check the URL"
+            ))),
             (Err(error), Some(old)) if error.retryable() => Ok(old),
             (result, _) => result.map(Arc::new),
         }
     }
 
     async fn create(self: Arc<Self>) -> Result<(), JobError> {
-        match self.define(true).await {
-            Err(JobError::Management(ManagementError::Rejected {
-                status: 400,
-                message,
-                ..
-            })) if message.contains(TYPE_SETTING) => {}
-            result => return result,
-        }
-        self.define(false).await
-    }
-
-    async fn define(&self, has_types: bool) -> Result<(), JobError> {
-        let settings = &Settings::of_new_queue(self.is_unique.load(Ordering::Relaxed), has_types);
+        let name = &self.name;
+        let settings = &Settings::of_new_queue(self.is_unique.load(Ordering::Relaxed));
         let create = |host: Management| async move {
-            let path = host.path(&self.name, "settings")?;
+            let path = host.path(name, "settings")?;
             let body = Some(settings.clone());
             host.http.call(Method::POST, &path, body).await
         };

@@ -10,17 +10,12 @@ use super::message::{
 };
 use super::{JobError, JobMessage};
 
-/// A broker before 0.1.5, or a cluster that is not finalized, refuses this setting by name.
-pub(super) const TYPE_SETTING: &str = "type-header";
 const UNIQUE_SETTINGS: &str = "the settings `ordering-key: [\"header:tanda-unique\"]`, \
     `missing-ordering-key: unordered` and `debounce: 0`";
 
 /// The broker's `job-settings` of a queue.
 #[derive(Debug, Default, Deserialize)]
 pub(super) struct Settings {
-    /// The broker has no such route, so the other fields are unknown.
-    #[serde(skip)]
-    is_unsupported: bool,
     pub(super) max_attempts: Option<u32>,
     priority_header: Option<String>,
     ttl_header: Option<String>,
@@ -33,15 +28,8 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    pub(super) fn unsupported() -> Self {
-        Self {
-            is_unsupported: true,
-            ..Self::default()
-        }
-    }
-
     /// The settings of a new queue. Its retries last about a day.
-    pub(super) fn of_new_queue(is_unique: bool, has_types: bool) -> Value {
+    pub(super) fn of_new_queue(is_unique: bool) -> Value {
         let mut settings = json!({
             "max-attempts": 35,
             "retry-backoff": "exponential",
@@ -53,10 +41,8 @@ impl Settings {
             "ttl-header": TTL_HEADER,
             "batch-header": BATCH_HEADER,
             "cost-header": COST_HEADER,
+            "type-header": NAME_HEADER,
         });
-        if let Some(settings) = settings.as_object_mut().filter(|_| has_types) {
-            settings.insert(TYPE_SETTING.to_owned(), NAME_HEADER.into());
-        }
         if let Some(settings) = settings.as_object_mut().filter(|_| is_unique) {
             let key = json!([format!("header:{UNIQUE_HEADER}")]);
             settings.insert("ordering-key".to_owned(), key);
@@ -79,7 +65,6 @@ impl Settings {
             None if message.idempotency_key.is_none() || self.has_idempotency_keys => return Ok(()),
             None => "a dedup-key with the idempotency key",
         };
-        self.require_support(setting)?;
         let remedy = if setting == UNIQUE_SETTINGS {
             "which take effect only once the queue and its dead-letter queue are empty, or give \
              the job a new queue"
@@ -103,14 +88,6 @@ impl Settings {
             (name.unwrap_or(header).clone(), value.clone())
         });
         Ok(renamed.collect())
-    }
-
-    pub(super) fn require_support(&self, what: &str) -> Result<(), JobError> {
-        if self.is_unsupported {
-            let problem = format!("checking for {what} needs Tanda 0.1.5; upgrade the broker");
-            return Err(JobError::Invalid(problem));
-        }
-        Ok(())
     }
 
     /// For the default header of an option: the queue's header, and the setting that names it.

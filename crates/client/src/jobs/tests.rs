@@ -176,8 +176,6 @@ fn a_stored_message_gets_the_queues_header_names() {
         Vec::from_iter(headers.keys()),
         ["content-type", "rank", "tanda-job"]
     );
-    let error = Settings::unsupported().check(&message).unwrap_err();
-    assert!(error.to_string().contains("0.1.5"), "{error}");
 }
 
 #[test]

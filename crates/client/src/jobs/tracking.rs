@@ -88,7 +88,6 @@ impl JobHandle {
 
     async fn selector(&self, broker: &Broker) -> Result<Selector, JobError> {
         let settings = broker.queues.get(&self.queue, false).settings().await?;
-        settings.require_support("a tracked job")?;
         let idempotency_key = self.idempotency_key.clone();
         if !settings.lookup_needs_fairness_key {
             return Ok(Selector::IdempotencyKey(idempotency_key));

@@ -456,7 +456,7 @@ impl Management {
     /// the queue forgets the batch.
     ///
     /// # Errors
-    /// `batch_not_found`, `batch_finished`. A broker before 0.1.5 refuses the request.
+    /// `batch_not_found`, `batch_finished`.
     pub async fn block_job_batch(&self, id: &JobBatchId) -> Result<JobBatch, ManagementError> {
         let path = self.path(&id.queue, &(id.route("/cancel")? + "&block=true"))?;
         self.http.call(Method::POST, &path, None).await

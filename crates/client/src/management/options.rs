@@ -82,7 +82,6 @@ impl PurgeOptions {
     }
 }
 
-/// Omits a flag that is off, because an older broker refuses its name.
 const fn flag(is_on: bool, parameter: &str) -> &str {
     if is_on { parameter } else { "" }
 }

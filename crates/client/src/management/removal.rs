@@ -20,10 +20,7 @@ pub struct Remove {
     count: Option<u64>,
     rate: Option<u32>,
     dry_run: bool,
-    // An older broker refuses the names of these flags.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
     force: bool,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
     forget_key: bool,
 }
 

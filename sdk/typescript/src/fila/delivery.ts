@@ -143,7 +143,7 @@ export class Delivery {
     await this.#nack(isReserved ? ` ${text}` : text, delayMs);
   }
 
-  /** Dead-letters the message without a retry. Broker 0.1.1 treats this as a nack. */
+  /** Dead-letters the message without a retry. Other Fila brokers treat this as a nack. */
   reject(reason: unknown = ""): Promise<void> {
     return this.#nack(REJECT_PREFIX + errorText(reason), 0);
   }

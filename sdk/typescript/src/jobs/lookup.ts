@@ -100,14 +100,14 @@ export class Lookup {
 
   #find(job: Reference, request: (by: LookupOptions) => Promise<MessageInfo>) {
     const found = this.#queues.settings(job.queue).then((settings) => {
-      const fairnessKey = settings?.lookup_needs_fairness_key ? job.tenant : undefined;
+      const fairnessKey = settings.lookup_needs_fairness_key ? job.tenant : undefined;
       return request({ by: "idempotency_key", fairnessKey });
     });
     return found.catch(ignoreGone);
   }
 
   async #deadLetterQueue(queue: string) {
-    const settings = await this.#queues.require(queue, []).catch(ignoreGone);
+    const settings = await this.#queues.settings(queue).catch(ignoreGone);
     if (!settings || settings.dead_letter_queue) return settings?.dead_letter_queue;
     throw new TandaError(
       `the queue ${JSON.stringify(queue)} has no dead-letter queue that this login may read; ` +

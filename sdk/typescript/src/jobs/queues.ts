@@ -21,6 +21,7 @@ const NEW_QUEUE = {
   "ttl-header": TTL_HEADER,
   "batch-header": "tanda-batch",
   "cost-header": COST_HEADER,
+  "type-header": JOB_HEADER,
 };
 const UNIQUE = {
   "ordering-key": [`header:${UNIQUE_HEADER}`],
@@ -57,11 +58,11 @@ export type JobSettings = Record<Exclude<Feature, "has_idempotency_keys">, strin
   dead_letter_queue: string | null;
 };
 
-/** Creates missing queues, and caches their settings. A broker before 0.1.5 reports none. */
+/** Creates missing queues, and caches their settings. */
 export class Queues {
   readonly #endpoint: Endpoint;
-  readonly #cache = new Map<string, { settings: JobSettings | undefined; expiresAt: number }>();
-  readonly #reads = new Map<string, Promise<JobSettings | undefined>>();
+  readonly #cache = new Map<string, { settings: JobSettings; expiresAt: number }>();
+  readonly #reads = new Map<string, Promise<JobSettings>>();
   readonly #creations = new Map<string, Promise<void>>();
 
   constructor(endpoint: Endpoint) {
@@ -77,7 +78,7 @@ export class Queues {
     });
   }
 
-  async settings(queue: string): Promise<JobSettings | undefined> {
+  async settings(queue: string): Promise<JobSettings> {
     const cached = this.#fresh(queue);
     return cached ? cached.settings : this.read(queue);
   }
@@ -93,15 +94,17 @@ export class Queues {
     return cached?.settings;
   }
 
-  read(queue: string): Promise<JobSettings | undefined> {
+  read(queue: string): Promise<JobSettings> {
     return shared(this.#reads, queue, async () => {
       let settings = this.#cache.get(queue)?.settings;
       try {
         const path = `${this.#endpoint.queuePath(queue)}/job-settings`;
         settings = await this.#endpoint.request<JobSettings>("GET", path);
       } catch (error) {
-        if (isRefusal(error, "not_found")) settings = undefined;
-        else if (!settings || !isHostFailure(error)) throw error;
+        if (isRefusal(error, "not_found")) {
+          error.message += "; upgrade the broker, or check the URL";
+        }
+        if (!settings || !isHostFailure(error)) throw error;
       }
       this.#cache.set(queue, { settings, expiresAt: performance.now() + CACHE_MS });
       return settings;
@@ -113,10 +116,9 @@ export class Queues {
     const cached = this.#fresh(queue)?.settings;
     if (cached && features.every((it) => cached[it])) return cached;
     const settings = await this.read(queue);
-    const missing = features.find((it) => !settings?.[it]);
-    if (settings && !missing) return settings;
-    const [option, setting] = missing ? FEATURES[missing] : ["this call"];
-    if (!settings) throw new TandaError(`${option} needs Tanda 0.1.5 or later; upgrade the broker`);
+    const missing = features.find((it) => !settings[it]);
+    if (!missing) return settings;
+    const [option, setting] = FEATURES[missing];
     throw new TandaError(`the queue "${queue}" would ignore ${option}; set its ${setting}`);
   }
 
@@ -146,13 +148,8 @@ export class Queues {
     this.#cache.delete(queue);
     const path = `${this.#endpoint.queuePath(queue)}/settings`;
     const settings = { ...NEW_QUEUE, ...(uniqueQueues.has(queue) && UNIQUE) };
-    const define = (body: object) => this.#endpoint.request("POST", path, undefined, body);
     try {
-      await define({ ...settings, "type-header": JOB_HEADER }).catch((error) => {
-        // A broker before 0.1.5, or a cluster that is not finalized, refuses it by name.
-        if (!isRefusal(error, "bad_request") || !String(error).includes("type-header")) throw error;
-        return define(settings);
-      });
+      await this.#endpoint.request("POST", path, undefined, settings);
     } catch (error) {
       if (isRefusal(error, "queue_exists")) return;
       if (!isRefusal(error, "forbidden")) throw error;

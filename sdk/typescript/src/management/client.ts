@@ -8,7 +8,6 @@ import type { Key, MessageInput, Throttle } from "../fila/model.js";
 import type { Producer } from "../fila/producer.js";
 import { isRefusal, ManagementError } from "./errors.js";
 import {
-  enabled,
   type ScheduleResponse,
   toClosingRequest,
   toControls,
@@ -170,11 +169,8 @@ export class Management {
     { signal, force, forgetKey, ...options }: model.RemoveOptions = {},
   ): Promise<model.Removal> {
     const path = `${this.#path(queue)}/removals`;
-    const body = toRequest({
-      ...options,
-      ...enabled({ force, forgetKey }),
-      filter: toRequest(filter),
-    });
+    const flags = { force: force ?? false, forgetKey: forgetKey ?? false };
+    const body = toRequest({ ...options, ...flags, filter: toRequest(filter) });
     let job = await this.#http.request<RemovalJob>("POST", path, signal, body);
     try {
       for (let polls = 0; job.state === "running"; polls++) {
@@ -217,7 +213,7 @@ export class Management {
     if (unknown !== undefined) {
       throw new TypeError(`purge has no option ${unknown}; use remove to select messages`);
     }
-    const path = `${this.#path(queue)}/purge?${toQuery(enabled({ forgetKey }))}`;
+    const path = `${this.#path(queue)}/purge?${toQuery({ forgetKey })}`;
     return (await this.#http.request<{ purged: number }>("POST", path, signal)).purged;
   }
 
@@ -366,8 +362,7 @@ export class Management {
     suffix = "",
   ) {
     const { by = "id", fairnessKey, payloadBytes, force, forgetKey, outcome, signal } = options;
-    const flags = enabled({ force, forgetKey, outcome });
-    const query = toQuery({ by, fairnessKey, payloadBytes, ...flags });
+    const query = toQuery({ by, fairnessKey, payloadBytes, force, forgetKey, outcome });
     const path = `${this.#path(queue)}/messages/${segment("the ID", toKey<never>("the ID", id))}${suffix}?${query}`;
     return toMessageInfo(await this.#http.request(method, path, signal));
   }

@@ -30,11 +30,6 @@ export function toRequest(fields: object, nullable: string[] = []): object {
   );
 }
 
-/** Omits the flags that are off, because an older broker refuses their names. */
-export function enabled(flags: Record<string, boolean | undefined>): object {
-  return Object.fromEntries(Object.entries(flags).filter(([, value]) => value));
-}
-
 /** For parameters whose absence widens no change. */
 export function toQuery(fields: object): URLSearchParams {
   return new URLSearchParams(Object.entries(given(fields)));

@@ -313,10 +313,7 @@ export interface JobBatchOptions extends Abortable {
 
 /** The options of `cancelJobBatch`. */
 export interface CancelJobBatchOptions extends JobBatchOptions {
-  /**
-   * Also removes later jobs of that name, until the queue forgets the batch. A broker before 0.1.5
-   * refuses this option.
-   */
+  /** Also removes later jobs of that name, until the queue forgets the batch. */
   block?: boolean;
 }
 

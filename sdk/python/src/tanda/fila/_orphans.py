@@ -18,7 +18,7 @@ from ._owner import Owner, OwnerId
 class Orphans:
     def __init__(self, client: AsyncClient) -> None:
         if not client._router.resumable:
-            raise TandaError("the broker does not know the owners of leases; upgrade it to 0.1.6")
+            raise TandaError("the broker does not know the owners of leases; upgrade it")
         self._client = client
 
     async def fail(self, run: Run, error: str) -> None:

@@ -18,7 +18,7 @@ from ..management import Management
 from ..management._schedules import decode_schedule
 from ._format import APPLICATION_HEADER, NAME_HEADER, Handle
 from ._outgoing import tenant_of
-from ._queues import Queues, QueueSettings, is_missing_queue, require_settings
+from ._queues import Queues, QueueSettings, is_missing_queue
 from ._replacement import check_replacement
 from ._schedules import Cron, Every, Existing, ScheduleEntry, ScheduleList
 from ._spec import Spec
@@ -201,7 +201,7 @@ class Control:
 
     def _settings(self, queue: str) -> QueueSettings:
         queues = self._queues
-        return require_settings(queues.cached(queue) or queues.settings(queue, monotonic()))
+        return queues.cached(queue) or queues.settings(queue, monotonic())
 
 
 def stored(spec: Spec, id: UUID, tenant: str, payload: bytes) -> StoredJob:

@@ -32,8 +32,8 @@ class Dispatcher:
         self._ceiling = inf
         self._log = Log()
 
-    def configure(self, settings: QueueSettings | None) -> None:
-        ceiling = (settings.max_attempts if settings else None) or inf
+    def configure(self, settings: QueueSettings) -> None:
+        ceiling = settings.max_attempts or inf
         if ceiling == self._ceiling:
             return
         self._ceiling = ceiling

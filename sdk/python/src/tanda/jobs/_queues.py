@@ -1,6 +1,5 @@
 """Reads the settings on which jobs depend, and creates missing queues. Its calls block."""
 
-from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -29,6 +28,7 @@ _NEW_QUEUE = {
     "ttl-header": TTL_HEADER,
     "batch-header": BATCH_HEADER,
     "cost-header": COST_HEADER,
+    "type-header": NAME_HEADER,
 }
 _UNIQUE = {
     "ordering-key": [f"header:{UNIQUE_HEADER}"],
@@ -65,12 +65,10 @@ class QueueSettings:
 
 class _Cached(NamedTuple):
     read_at: float
-    settings: QueueSettings | None
+    settings: QueueSettings
 
 
 class Queues:
-    """The settings of a queue are None on a broker before 0.1.5."""
-
     def __init__(self, management: Management) -> None:
         self.with_unique: set[str] = set()
         """The queues that need an ordering key when they are created."""
@@ -103,12 +101,12 @@ class Queues:
         if adapted := self.adapt_cached(message):
             return adapted
         self._note(message)
-        settings = require_settings(self.ensure(message.queue, monotonic(), wait))
+        settings = self.ensure(message.queue, monotonic(), wait)
         if lack := _lack(message, settings):
             raise InvalidArgumentError(f"the queue {message.queue!r} would ignore {lack}")
         return _renamed(message, settings)
 
-    def ensure(self, queue: str, since: float, wait: Wait | None = None) -> QueueSettings | None:
+    def ensure(self, queue: str, since: float, wait: Wait | None = None) -> QueueSettings:
         """Like `settings`, but create a missing queue."""
         try:
             return self.settings(queue, since, wait)
@@ -122,7 +120,7 @@ class Queues:
                 (wait or Wait()).result(earlier, f"the request for the settings of {queue!r}")
         return self.settings(queue, since, wait)
 
-    def settings(self, queue: str, since: float, wait: Wait | None = None) -> QueueSettings | None:
+    def settings(self, queue: str, since: float, wait: Wait | None = None) -> QueueSettings:
         """Return settings that were read after the monotonic time `since`, if the broker is up."""
         cached = self._cache.get(queue)
         while cached is None or cached.read_at < since:
@@ -155,8 +153,9 @@ class Queues:
     def _create(self, queue: str) -> None:
         self._cache.pop(queue, None)
         settings = _NEW_QUEUE | (_UNIQUE if queue in self.with_unique else {})
+        path = f"{self._management._path(queue)}/settings"
         try:
-            self._define(queue, settings)
+            self._management._http.request("POST", path, settings)
         except ManagementError as error:
             if error.code == "forbidden":
                 text = f"the queue {queue!r} is missing, and creating it needs the grant admin"
@@ -165,22 +164,12 @@ class Queues:
             if error.code != "queue_exists":
                 raise
 
-    def _define(self, queue: str, settings: Mapping[str, object]) -> None:
-        path = f"{self._management._path(queue)}/settings"
-        try:
-            self._management._http.request("POST", path, {**settings, "type-header": NAME_HEADER})
-        except ManagementError as error:
-            # A broker before 0.1.5, or a cluster that is not finalized, refuses it by name.
-            if error.status != 400 or "type-header" not in str(error):
-                raise
-            self._management._http.request("POST", path, settings)
-
     def _note(self, message: Message) -> None:
         """An outbox's relay sends messages whose definitions it does not know."""
         if UNIQUE_HEADER in (message.headers or ()):
             self.with_unique.add(message.queue)
 
-    def _read(self, queue: str) -> QueueSettings | None:
+    def _read(self, queue: str) -> QueueSettings:
         path = f"{self._management._path(queue)}/job-settings"
         try:
             fetch = self._management._http.fetch
@@ -188,22 +177,14 @@ class Queues:
         except ManagementError as error:
             if error.code != "not_found":
                 raise
-        return None
+            text = f"the broker has no route {path}; upgrade the broker, or check the URL"
+            raise ManagementError(text, error.status, error.code) from error
 
 
 def is_missing_queue(error: TandaError) -> bool:
     if isinstance(error, ServerError):
         return error.code == ErrorCode.QUEUE_NOT_FOUND
     return isinstance(error, ManagementError) and error.code == "queue_not_found"
-
-
-def require_settings(settings: QueueSettings | None) -> QueueSettings:
-    if settings is None:
-        text = (
-            "this call depends on the queue's job settings, so it needs a broker of 0.1.5 or later"
-        )
-        raise ManagementError(text, 404, "not_found")
-    return settings
 
 
 def _lack(message: Message, settings: QueueSettings) -> str | None:

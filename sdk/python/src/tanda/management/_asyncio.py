@@ -11,7 +11,7 @@ from typing import Any, Concatenate
 from .._arguments import Duration, Key, invalid
 from .._token import CALLBACK_TIMEOUT, TokenCallback
 from ..fila import AsyncProducer, Message
-from ._client import Management, enabled, poll_delays
+from ._client import Management, poll_delays
 from ._job_batches import FinalJob, JobBatch, Submission
 from ._records import Filter, Removal
 from ._threads import RequestThreads
@@ -111,7 +111,7 @@ class AsyncManagement:
     ) -> Removal:
         """See `Management.remove`. The wait occupies no thread."""
         fields = {"count": count, "rate": rate, "dry_run": dry_run}
-        fields |= enabled(force=force, forget_key=forget_key)
+        fields |= {"force": force, "forget_key": forget_key}
         job = await self._run(self._inner._start_removal, queue, filter, **fields)
         delays = poll_delays()
         while not (removal := await self._run(self._inner._poll_removal, job)):

@@ -175,7 +175,7 @@ class Management:
             fairness_key=fairness_key,
             payload_bytes=payload_bytes,
             encoding=encoding,
-            **enabled(outcome=outcome),
+            outcome=outcome,
         )
         return self._on_message("GET", queue, id, f"?{query}")
 
@@ -195,8 +195,7 @@ class Management:
             force: Also removes a message in flight, and cancels its handler.
             forget_key: Frees the deduplication key, so that the job can be sent again.
         """
-        flags = enabled(force=force, forget_key=forget_key)
-        query = _query(by=by, fairness_key=fairness_key, **flags)
+        query = _query(by=by, fairness_key=fairness_key, force=force, forget_key=forget_key)
         return self._on_message("DELETE", queue, id, f"?{query}")
 
     def release(
@@ -234,8 +233,8 @@ class Management:
             force: Also removes messages in flight, and cancels their handlers.
             forget_key: Frees the deduplication keys, so that the jobs can be sent again.
         """
-        flags = enabled(force=force, forget_key=forget_key)
-        job = self._start_removal(queue, filter, count=count, rate=rate, dry_run=dry_run, **flags)
+        flags = {"dry_run": dry_run, "force": force, "forget_key": forget_key}
+        job = self._start_removal(queue, filter, count=count, rate=rate, **flags)
         delays = poll_delays()
         while not (removal := self._poll_removal(job)):
             time.sleep(next(delays))
@@ -252,7 +251,7 @@ class Management:
 
     def purge(self, queue: str, *, forget_key: bool = False) -> int:
         """Remove the waiting messages of all fairness keys, and return their number."""
-        path = f"{self._path(queue)}/purge?{_query(**enabled(forget_key=forget_key))}"
+        path = f"{self._path(queue)}/purge?{_query(forget_key=forget_key)}"
         return self._http.fetch("POST", path, lambda it: int(it["purged"]))
 
     def set_schedule(
@@ -362,7 +361,6 @@ class Management:
         """Remove a batch's waiting and running jobs. The broker stores no final job.
 
         With `block`, it also removes later jobs of that name until the queue forgets the batch.
-        A broker before 0.1.5 refuses that option.
         """
         path = self._batch_path(queue, name, fairness_key, "/cancel")
         return self._change_batch(f"{path}&block=true" if block else path)
@@ -446,14 +444,9 @@ def poll_delays() -> Iterator[float]:
         yield (delay := min(2 * delay, 1))
 
 
-def enabled(**flags: bool) -> dict[str, bool]:
-    """Omit the flags that are off, because an older broker refuses their names."""
-    return {name: True for name, it in flags.items() if it}
-
-
 def _query(**fields: object) -> str:
-    given = _selection(**_given(**fields))
-    return urlencode({name: "true" if it is True else it for name, it in given.items()})
+    given = _selection(**_given(**fields)).items()
+    return urlencode({name: str(it).lower() if type(it) is bool else it for name, it in given})
 
 
 def _selection(**fields: object) -> dict[str, object]:

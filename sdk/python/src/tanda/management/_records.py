@@ -122,7 +122,7 @@ class RemovalList:
 
 
 def decode_record[T](record: type[T], body: Any) -> T:
-    """Ignore the fields of a newer broker, and use None for those that an older one lacks."""
+    """Ignore the fields of a newer broker, and use None for those that the response omits."""
     return record(**{name: body.get(name) for name in record.__annotations__})
 
 
