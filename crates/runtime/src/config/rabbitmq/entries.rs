@@ -24,7 +24,8 @@ impl Entries {
         env: &[(String, String)],
         errors: &mut Vec<ConfigError>,
     ) {
-        for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+        let lines = text.lines().flat_map(|it| it.split('\r'));
+        for (number, line) in (1..).zip(lines.map(str::trim)) {
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
@@ -146,4 +147,20 @@ fn expand(mut text: &str, env: &[(String, String)]) -> Result<String, &'static s
         text = after;
     }
     Ok(expanded + text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_comment_ends_at_any_line_ending() {
+        for end in ["\n", "\r\n", "\r"] {
+            let text = ["# comment", "a = 1", "b = 2", ""].join(end);
+            let (mut entries, mut errors) = (Entries::default(), Vec::new());
+            entries.read(&("rabbitmq.conf".to_owned(), text), &[], &mut errors);
+            assert!(errors.is_empty());
+            assert!(entries.0.keys().eq(["a", "b"]), "{end:?}");
+        }
+    }
 }
