@@ -265,9 +265,7 @@ def test_a_waiting_final_job_is_listed_until_it_is_stored(start_broker: Start) -
         assert '"q-final" does not exist' in broker.tanda("status", status=5)
         assert "[final_job_waiting]" in broker.tanda("queue", "explain", "q")
         assert "2 final jobs" in broker.tanda("tenant", "show", "acme")
-        assert "dropped" in broker.tanda(
-            "batch", "cancel", "q", "unwanted", "--tenant=acme", "-y"
-        )
+        assert "dropped" in broker.tanda("batch", "cancel", "q", "unwanted", "--tenant=acme", "-y")
         clients.create(final, {})
         clients.expect(final, "doc")
         until(lambda: broker.api("GET", "attention")["status"] == "ok", "the wait has ended")
