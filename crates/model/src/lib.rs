@@ -61,7 +61,7 @@ pub use cluster::attach::{
 pub use cluster::call::{Call, Return};
 pub use cluster::call_probe::CallProbe;
 pub use cluster::faults::{FaultyLink, LinkFault, LinkReport, NodeFault, Unfitness};
-pub use cluster::feature::{CLUSTER_VERSION, Feature};
+pub use cluster::feature::{CLUSTER_VERSION, CLUSTER_VERSION_MIN, Feature};
 pub use cluster::group::{
     CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Located, Place, QueueKey, QueueMove,
     QueuesByGroup,

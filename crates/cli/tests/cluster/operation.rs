@@ -154,7 +154,7 @@ fn wait_for_new_identity(cluster: &Cluster) {
     wait_for("a directory that earlier releases refuse", || {
         let identity = std::fs::read_to_string(cluster.data_dir(0).join("identity")).unwrap();
         identity
-            .starts_with("tanda data directory, version 9\nlog ")
+            .starts_with("tanda data directory version 10\nlog ")
             .then_some(())
     });
 }

@@ -1,7 +1,9 @@
 //! What each cluster version adds (docs/development/formats/versions.md).
 
 /// The newest cluster version of this release.
-pub const CLUSTER_VERSION: u16 = 6;
+pub const CLUSTER_VERSION: u16 = 7;
+/// The oldest cluster version at which an engine runs. A stopped cluster rises to it at its start.
+pub const CLUSTER_VERSION_MIN: u16 = 6;
 
 macro_rules! features {
     ($($(#[$doc:meta])* $name:ident since $version:literal,)*) => {
@@ -179,6 +181,9 @@ features! {
     MixedGrants since 6,
     /// Letters can wait for [`crate::dead_letter::relay::Obstacle::returns_to`].
     ReturnLists since 6,
+
+    /// A user's password can have RabbitMQ's PBKDF2 hash.
+    Pbkdf2Hashes since 7,
 }
 
 impl Feature {

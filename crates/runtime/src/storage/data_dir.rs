@@ -35,6 +35,7 @@ const HEADERS: [&str; CLUSTER_VERSION as usize] = [
     "tanda data directory, version 7",
     "tanda data directory, version 8",
     "tanda data directory, version 9",
+    "tanda data directory version 10",
 ];
 /// The identity file during a restore or a salvage. Every release refuses it.
 pub(crate) const UNFINISHED: &str = "tanda restore has not finished\n";
@@ -294,7 +295,7 @@ pub(crate) fn replace_file(path: &Path, name: &str, text: &str) -> io::Result<()
 }
 
 /// Makes the releases that lack `version` refuse the directory. They would take a newer snapshot
-/// for damage, and move the log aside. One byte changes in place, because a new file would lack
+/// for damage, and move the log aside. The line changes in place, because a new file would lack
 /// the lock.
 pub(crate) fn mark_cluster_version(path: &Path, version: u16) -> io::Result<()> {
     let file = open_identity(&path.join(IDENTITY))?;
@@ -415,15 +416,14 @@ mod tests {
 
     #[test]
     fn the_format_in_the_identity_rises_with_the_cluster_version_and_never_falls() {
-        for steps in [[(1, 1), (2, 5), (3, 6)], [(4, 7), (3, 7), (1, 7)]] {
+        assert!(HEADERS.iter().all(|it| it.len() == HEADER.len()));
+        for steps in [[(1, 1), (2, 5), (7, 10)], [(4, 7), (3, 7), (1, 7)]] {
             let dir = tanda_test_support::TempDir::new();
             let log_id = DataDir::open(dir.path()).unwrap().log_id();
             for (cluster_version, format) in steps {
                 mark_cluster_version(dir.path(), cluster_version).unwrap();
-                assert_eq!(
-                    fs::read_to_string(dir.path().join(IDENTITY)).unwrap(),
-                    format!("tanda data directory, version {format}\nlog {log_id:032x}\n")
-                );
+                let text = fs::read_to_string(dir.path().join(IDENTITY)).unwrap();
+                assert!(text.ends_with(&format!(" version {format}\nlog {log_id:032x}\n")));
                 assert_eq!(read_identity(dir.path()), Ok(log_id));
             }
         }
