@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use tanda_model::{CLUSTER_VERSION, ClusterView, NodeId, NodeView, Outcome, OwnState};
+use tanda_model::{ClusterView, NodeId, NodeView, Outcome, OwnState};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::enqueue::RouteHint;
 use tanda_wire::fila::error::{META_LEADER_ADDR, META_OUTCOME, OUTCOME_UNKNOWN};
@@ -93,16 +93,6 @@ impl Cluster {
             | OwnState::CatchingUp
             | OwnState::Stopped(_) => Some(ClusterRefusal::AuthStateStale),
         }
-    }
-
-    /// A node that has just joined or started may know only an earlier cluster version. It would
-    /// downgrade a request to that version, and forward it later.
-    pub(super) fn version_refusal(&self) -> Option<ClusterRefusal> {
-        let view = &self.view;
-        let is_known = view.version == CLUSTER_VERSION
-            || view.has_caught_up
-            || view.own_state == OwnState::Current;
-        (!is_known).then_some(ClusterRefusal::Unavailable(Outcome::NotExecuted))
     }
 
     /// Why no subscription can start on this node.

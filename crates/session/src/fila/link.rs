@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_model::{AdminRequest, ClusterView, Feature, GroupId, Held, Request, VhostInfo};
+use tanda_model::{AdminRequest, ClusterView, GroupId, Held, Request, VhostInfo};
 use tanda_wire::cursor::{DecodeError, Reader};
 use tanda_wire::fila::error::META_RETRY_AFTER_MS;
 use tanda_wire::fila::frame::FrameHeader;
@@ -77,12 +77,6 @@ impl Fila {
             hinted_listener,
             redirects: !self.is_upgraded,
         });
-    }
-
-    /// Whether virtual hosts have their own runtime configuration and throttle names.
-    pub(super) fn has_vhost_scopes(&self) -> bool {
-        let cluster = self.cluster.as_ref();
-        cluster.is_none_or(|it| it.view.supports(Feature::VhostScopes))
     }
 }
 

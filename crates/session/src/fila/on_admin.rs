@@ -161,17 +161,8 @@ fn ask_config(link: &mut Link, call: &RawRequest, request: ConfigRequest) {
     let (id, vhost) = (call.request_id, &link.protocol.vhost);
     let request = if vhost.id == link.config.vhost {
         request.in_default_scope(vhost.id)
-    } else if link.protocol.has_vhost_scopes() {
-        AdminRequest::VhostConfig(vhost.id, request)
     } else {
-        let text = format!(
-            "the virtual host {:?} has no runtime configuration until the cluster's upgrade is \
-             complete; run `tanda cluster finalize` first",
-            vhost.name
-        );
-        return link
-            .outbound
-            .error(id, ErrorCode::InvalidConfigValue, &text, &[]);
+        AdminRequest::VhostConfig(vhost.id, request)
     };
     link.ask(id, RequestKind::Admin, request);
 }

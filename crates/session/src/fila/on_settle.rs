@@ -8,7 +8,6 @@ use tanda_wire::fila::field::Field;
 use tanda_wire::fila::settle::{AckItem, ExtendItem, NackItem};
 use tanda_wire::fila::{COOLDOWN_PREFIX, POSTPONE_PREFIX, REJECT_PREFIX, REQUEUE_ERROR};
 
-use super::cluster::Cluster;
 use super::link::{Link, RawRequest};
 use super::merged;
 use super::on_publish::{span, too_many};
@@ -99,17 +98,6 @@ fn decode_items<'a, T: Field<'a>>(
         }
     }
     let rest = call.body.get(batch.offset()..).unwrap_or_default();
-    let is_extended = |it: &SettleItem| {
-        matches!(
-            it.settlement,
-            Settlement::Postpone { .. } | Settlement::Abandon { .. }
-        )
-    };
-    if (!rest.is_empty() || items.iter().any(is_extended))
-        && link.refuses(call.request_id, Cluster::version_refusal)
-    {
-        return None;
-    }
     if let Some(Err(error)) = Trailer::of(&link.protocol, rest).map(|it| it.restrict(&mut items)) {
         link.invalid_frame(call.request_id, &format!("{}: {error}", call.opcode));
         return None;

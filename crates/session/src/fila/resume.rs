@@ -2,9 +2,7 @@
 
 use core::num::NonZeroU64;
 
-use tanda_model::{
-    Feature, LeaseOwner, MessageId, ReceivedDelivery, Resumption, SettleItem, SettleQueue,
-};
+use tanda_model::{LeaseOwner, MessageId, ReceivedDelivery, Resumption, SettleItem, SettleQueue};
 use tanda_wire::cursor::{DecodeError, Reader};
 use tanda_wire::fila::field::Field;
 use tanda_wire::fila::resume::{self as wire, DeliveryName};
@@ -25,13 +23,9 @@ pub(super) enum TrailerError {
 }
 
 impl<'a> Trailer<'a> {
-    /// `None` if there are no such bytes, or if the connection or the cluster lacks the extension.
+    /// `None` if there are no such bytes, or if the connection lacks the extension.
     pub(super) fn of(protocol: &Fila, rest: &'a [u8]) -> Option<Self> {
-        let cluster = protocol.cluster.as_ref();
-        let applies = !rest.is_empty()
-            && protocol.can_resume
-            && cluster.is_none_or(|it| it.view.supports(Feature::LeaseOwners));
-        applies.then(|| Self(Reader::new(rest)))
+        (!rest.is_empty() && protocol.can_resume).then(|| Self(Reader::new(rest)))
     }
 
     pub(super) fn resumption(mut self) -> Result<Resumption, TrailerError> {

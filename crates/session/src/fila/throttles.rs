@@ -100,10 +100,10 @@ fn requested_name(link: &Link, name: &str) -> String {
     let searches_all = fila.caller.is_superadmin() && fila.vhost.id == link.config.vhost;
     if !fila.caller.may_administer_broker() {
         ThrottleName { name, vhost }.exact()
-    } else if !searches_all && fila.has_vhost_scopes() {
-        ThrottleName { name, vhost }.to_string()
-    } else {
+    } else if searches_all {
         name.to_owned()
+    } else {
+        ThrottleName { name, vhost }.to_string()
     }
 }
 

@@ -12,7 +12,6 @@ use super::values;
 use crate::amaquet::link::Link;
 use crate::pending::CONSUMER_BIT;
 
-/// At cluster version 1, a blob is one record of the log.
 const BLOB_BYTES_MAX: u64 = 128 << 20;
 const SCOPED_MAX: usize = 1_024;
 

@@ -1,8 +1,6 @@
 //! The extension that names the leader's HTTP listener.
 
-use std::sync::Arc;
-
-use tanda_model::{CLUSTER_VERSION, OwnState, PublishResult, QueueEvent, QueueId};
+use tanda_model::{OwnState, PublishResult, QueueEvent, QueueId};
 use tanda_wire::cursor::Reader;
 use tanda_wire::fila::consume::ConsumeOk;
 use tanda_wire::fila::control::HandshakeOk;
@@ -24,8 +22,7 @@ const CONSUME: &[u8] = b"\0\x01q\0\0\0\0\0\0\0\0\0\0\0\0\0\x07\0\0\0\x01\0\0\0\0
 fn upgraded(listener: &'static str, leader: u64, offered: Capabilities) -> Peer {
     let session = Peer::accepted(config()).session.at_listener(listener);
     let mut peer = Peer::of(session.upgraded(Actor::ANYONE));
-    let mut cluster = view(Some(leader), OwnState::Current);
-    Arc::make_mut(&mut cluster).version = CLUSTER_VERSION;
+    let cluster = view(Some(leader), OwnState::Current);
     peer.session.on_cluster(peer.now, &cluster);
     peer.send(&handshake(1, offered));
     let answer: HandshakeOk = peer.frame().decode();

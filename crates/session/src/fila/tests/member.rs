@@ -1,7 +1,5 @@
 //! A connection to a member of a cluster.
 
-use std::sync::Arc;
-
 use tanda_model::OwnState::{CatchingUp, Current, Stale};
 use tanda_model::{
     AdminReply, AdminRequest, ClusterChange, ClusterChangeError, ClusterStatus, Event, Millis,
@@ -324,19 +322,13 @@ fn the_handshake_statistics_and_lists_name_the_nodes() {
 }
 
 #[test]
-fn another_virtual_host_has_no_configuration_before_the_upgrade_is_finalized() {
+fn another_virtual_host_has_its_own_configuration() {
     let (mut peer, get) = (Peer::led_by(2), GetConfig { key: "k" });
     peer.session = peer.session.in_vhost(VhostInfo {
         id: VHOST,
         name: "shop".to_owned(),
     });
-    for version in [1, 2] {
-        let mut view = view(Some(2), Current);
-        Arc::make_mut(&mut view).version = version;
-        peer.session.on_cluster(peer.now, &view);
-        peer.call(version.into(), &get);
-    }
-    assert!(peer.frame().error().message.contains("cluster finalize"));
+    peer.call(1, &get);
     assert!(matches!(
         peer.request(),
         Request::Admin {

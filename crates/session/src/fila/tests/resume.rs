@@ -1,16 +1,13 @@
 //! The extension with which a worker names its deliveries.
 
-use std::sync::Arc;
-
 use tanda_model::{
-    CLUSTER_VERSION, Feature, LeaseOwner, OwnState, QueueEvent, QueueRequest, Request, SettleQueue,
-    SubRequest, SubscriptionEnd,
+    LeaseOwner, OwnState, QueueEvent, QueueRequest, Request, SettleQueue, SubRequest,
+    SubscriptionEnd,
 };
 use tanda_wire::fila::control::HandshakeOk;
 use tanda_wire::fila::field::Field;
 use tanda_wire::fila::resume::{DeliveryName, HeldDelivery, Resumption};
-use tanda_wire::fila::settle::NackItem;
-use tanda_wire::fila::{Capabilities, ErrorCode, Opcode, POSTPONE_PREFIX, REJECT_PREFIX};
+use tanda_wire::fila::{Capabilities, ErrorCode, Opcode};
 
 use super::{Peer, config, handshake, raw_frame};
 use crate::Session;
@@ -104,62 +101,28 @@ fn each_settlement_keeps_its_delivery_when_acks_are_merged() {
 }
 
 #[test]
-fn the_bytes_are_ignored_without_the_capability_or_the_cluster_version() {
-    let mut older = Peer::open_with(config(), Capabilities::RESUME);
-    let mut cluster = view(Some(1), OwnState::Current);
-    Arc::make_mut(&mut cluster).version = Feature::LeaseOwners.version() - 1;
-    older.session.on_cluster(older.now, &cluster);
-    for mut peer in [Peer::open(), older] {
-        peer.send(&frame(Opcode::Ack, ACK, &names()));
-        let queues = settled_queues(&mut peer);
-        assert!(queues.iter().all(|it| matches!(it, SettleQueue::Name(_))));
-        peer.send(&frame(Opcode::Consume, CONSUME, &resumption(7, 1)));
-        let request = peer.request();
-        assert!(matches!(request, Request::Sub(_, SubRequest::Subscribe(_))));
-    }
+fn the_bytes_are_ignored_without_the_capability() {
+    let mut peer = Peer::open();
+    peer.send(&frame(Opcode::Ack, ACK, &names()));
+    let queues = settled_queues(&mut peer);
+    assert!(queues.iter().all(|it| matches!(it, SettleQueue::Name(_))));
+    peer.send(&frame(Opcode::Consume, CONSUME, &resumption(7, 1)));
+    let request = peer.request();
+    assert!(matches!(request, Request::Sub(_, SubRequest::Subscribe(_))));
 }
 
-/// The node would hold such a request until it has caught up, and by then have dropped its names,
-/// or turned its postponement into a failure.
 #[test]
-fn a_node_that_may_not_know_the_cluster_version_refuses_what_depends_on_it() {
-    let nack = |error: &str, delay_ms| {
-        let mut body = vec![0, 0, 0, 1];
-        let item = NackItem {
-            queue: "q",
-            error,
-            retry_after_ms: Some(delay_ms),
-            ..NackItem::default()
-        };
-        item.write(&mut body).unwrap();
-        frame(Opcode::Nack, &body, &[0_u8; 0])
-    };
-    for (own_state, version, may_be_outdated) in [
-        (OwnState::Joining(String::new()), 0, true),
-        (OwnState::CatchingUp, 1, true),
-        (OwnState::CatchingUp, CLUSTER_VERSION, false),
-        (OwnState::Current, 1, false),
-    ] {
-        let mut cluster = view(Some(1), own_state);
-        let it = Arc::make_mut(&mut cluster);
-        (it.version, it.has_caught_up) = (version, false);
-        for (bytes, depends) in [
-            (frame(Opcode::Ack, ACK, &names()), true),
-            (nack(POSTPONE_PREFIX, 5), true),
-            (nack(REJECT_PREFIX, 0), true),
-            (nack("failed", 5), false),
-            (frame(Opcode::Ack, ACK, &[0_u8; 0]), false),
-        ] {
-            let mut peer = Peer::open_with(config(), Capabilities::RESUME);
-            peer.session.on_cluster(peer.now, &cluster);
-            peer.send(&bytes);
-            if may_be_outdated && depends {
-                assert_eq!(peer.frame().error().error_code, ErrorCode::NodeNotReady);
-            } else {
-                assert!(!settled_queues(&mut peer).is_empty());
-            }
-        }
-    }
+fn a_node_without_a_cluster_version_forwards_the_names() {
+    let mut peer = Peer::open_with(config(), Capabilities::RESUME);
+    let cluster = view(Some(1), OwnState::Joining(String::new()));
+    peer.session.on_cluster(peer.now, &cluster);
+    peer.send(&frame(Opcode::Ack, ACK, &names()));
+    let queues = settled_queues(&mut peer);
+    assert!(
+        queues
+            .iter()
+            .any(|it| matches!(it, SettleQueue::Owned { .. }))
+    );
 }
 
 #[test]
