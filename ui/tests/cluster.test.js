@@ -62,8 +62,8 @@ test("the cluster page moves a queue, and shows why it cannot", async (context) 
   await page.getByRole("dialog").getByText("node 9").waitFor();
 });
 
-test("actions that need a finalized upgrade appear only after it", async (context) => {
-  // Release 0.1.1 wrote this directory, so the cluster has that release's version.
+test("until an upgrade is finalized, a banner says so and every action works", async (context) => {
+  // Release 0.1.1 wrote this directory, so the cluster starts at its oldest version.
   const fixture = join(import.meta.dirname, "../../crates/cli/tests/fixtures/format-3.tar.gz");
   const nodes = await Broker.startCluster(["--shards=2"], fixture);
   context.after(() => Promise.all(nodes.map((it) => it.stop())));
@@ -78,54 +78,41 @@ test("actions that need a finalized upgrade appear only after it", async (contex
   await cli("send mail first second --tenant acme");
   await cli("consume mail --count 1 --exec false");
   const [{ id }] = (await nodes[0].api("GET", "/api/tanda/queues/mail.dlq/messages")).messages;
-  /** @type {[string[], string | RegExp, string[]][]} A page, its last part to load, its buttons. */
+  /** @type {[string[], string[]][]} A page and its buttons. */
   const pages = [
-    [["mail", "settings"], "max-attempts", ["Edit", "Pause"]],
-    [["mail", "tenants", "acme"], "second", ["Limit and weight", "Pause", "Remove jobs"]],
-    [["mail", "redrive"], "max_attempts", ["Redrive", "Remove"]],
-    [["mail.dlq", "messages", id], /During the upgrade/, ["Cancel job", "Redrive"]],
+    [
+      ["mail", "settings"],
+      ["Edit", "Pause"],
+    ],
+    [
+      ["mail", "tenants", "acme"],
+      ["Limit and weight", "Pause", "Remove jobs"],
+    ],
+    [
+      ["mail", "redrive"],
+      ["Redrive", "Remove"],
+    ],
+    [
+      ["mail.dlq", "messages", id],
+      ["Cancel job", "Redrive"],
+    ],
   ];
-  for (const [path, text, buttons] of pages) {
+  for (const [path, buttons] of pages) {
     await ui.go("queues", "/", ...path);
-    await page.getByText(text).first().waitFor();
-    for (const it of buttons) assert.equal(await ui.button(it).count(), 0, `${path}: ${it}`);
+    for (const it of buttons) await ui.button(it).waitFor();
   }
-  await ui.go("queues", "/", "mail");
-  await ui.region("Consumers").getByText("No consumers").waitFor();
-  for (const it of [ui.region("Times"), ui.link("Running jobs"), ui.link("Events")]) {
-    assert.equal(await it.count(), 0);
-  }
-  await ui.link("Tenants").click();
-  await page.getByText("The list of tenants appears once").waitFor();
-  await ui.go("queues");
-  await ui.button("Create queue").click();
-  await page.getByLabel("max-length", { exact: true }).waitFor({ state: "attached" });
-  assert.equal(await page.getByLabel("max-in-flight", { exact: true }).count(), 0);
-  await ui.go("policies");
-  await ui.button("Add policy").click();
-  await page.getByText("Delivery", { exact: true }).click();
-  await ui.fill({ Name: "new", Pattern: ".", "max-in-flight": "1" });
-  await ui.button("Preview").click();
-  await page.getByRole("alert").getByText("cluster finalize").waitFor();
-  assert.equal(await ui.button("Save").count(), 0);
   assert.deepEqual(ui.problems, []);
-  for (const [method = "", path] of [
-    ["GET", "schedules"],
-    ["GET", "demand"],
-    ["POST", "purge?forget_key=true"],
-  ]) {
-    await assert.rejects(
-      nodes[0].api(method, `/api/tanda/queues/mail/${path}`),
-      /409.*needs_finalize/,
-    );
-  }
+  const putUser = () =>
+    nodes[0].api("PUT", "/api/users/ann", {
+      password_hash: "A".repeat(64),
+      hashing_algorithm: "rabbit_password_hashing_pbkdf2_sha256",
+      tags: [],
+    });
+  await assert.rejects(putUser, /409.*needs_finalize/);
 
   while (await cli("cluster finalize --yes")) {
     // The new nodes must have joined first.
   }
   await notice.waitFor({ state: "detached" });
-  for (const [path, , buttons] of pages) {
-    await ui.go("queues", "/", ...path);
-    for (const it of buttons) await ui.button(it).waitFor();
-  }
+  await putUser();
 });

@@ -31,7 +31,7 @@ impl Identity {
 /// Two nodes belong to one cluster if each has the other among its peers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ClusterIdentity {
-    /// From cluster version 2, every node reports its identity.
+    /// The cluster version.
     pub version: u16,
     /// An opaque name for the answering node.
     pub node: String,

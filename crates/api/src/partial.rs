@@ -17,6 +17,5 @@ pub struct MissingNode {
 }
 
 string_enum! {
-    /// `not_finalized`: nodes ask each other only after `tanda cluster finalize`.
-    MissingReason { Unreachable, NotFinalized, Failed }
+    MissingReason { Unreachable, Failed }
 }

@@ -38,13 +38,12 @@ pub struct Details {
     pub parent: Option<String>,
     pub config: Config,
     pub counts: Counts,
-    /// Absent until the cluster is finalized at version 3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ledger: Option<crate::ledger::Ledger>,
-    /// Absent until then, and while the queue is being moved.
+    /// Absent while the queue is being moved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub demand: Option<Demand>,
-    /// The number of schedules; absent until then.
+    /// The number of schedules.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedules: Option<u64>,
     /// The resources of the broker that are low: `memory`, `disk`.
@@ -186,8 +185,7 @@ pub struct Stats {
     pub counts: Counts,
     /// Quantum of the deficit round robin.
     pub quantum: u32,
-    /// The unit of `received_share` and `due_share`. All three are absent until the cluster is
-    /// finalized at version 4.
+    /// The unit of `received_share` and `due_share`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fairness: Option<Fairness>,
     pub fairness_keys: Vec<FairnessKey>,
@@ -219,8 +217,7 @@ pub struct FairnessKey {
     /// The key's weighted max-min share of the same, 0 to 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub due_share: Option<f64>,
-    /// Absent if the queue does not count the key's jobs, and until the cluster is finalized at
-    /// version 3.
+    /// Absent if the queue does not count the key's jobs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub jobs: Option<TenantJobs>,
     /// Only for the key whose ready or throttled message has been due for the longest time.

@@ -11,9 +11,8 @@ use crate::ledger::Ledger;
 pub struct QueueHistory {
     /// The oldest first; the last is the present. A time whose values are unknown has no sample.
     pub samples: Vec<QueueHistorySample>,
-    /// At the time of the last sample. Absent until the cluster is finalized at version 3.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ledger: Option<Ledger>,
+    /// At the time of the last sample.
+    pub ledger: Ledger,
 }
 
 /// One queue at one time. Rates are per second over the preceding 10 seconds, or null if unknown.

@@ -39,9 +39,8 @@ pub struct DownQueue {
     pub node: String,
     pub members: Vec<String>,
     pub online: Vec<String>,
-    /// Absent before cluster version 2.
     #[serde(flatten)]
-    pub settings: Option<QueueSettings>,
+    pub settings: QueueSettings,
 }
 
 /// The fields of the same names of a running queue.

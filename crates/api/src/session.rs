@@ -34,12 +34,9 @@ pub struct Account {
     pub configure_vhosts: Option<Vec<String>>,
     /// The virtual host in which the grants of API keys apply.
     pub grants_vhost: String,
-    /// The cluster refuses some actions of the web UI until `tanda cluster finalize`.
+    /// The cluster version is below that of this node's release until `tanda cluster finalize`.
     #[serde(default)]
     pub needs_finalize: bool,
-    /// Schedules and forgetting keys need 3.
-    #[serde(default)]
-    pub cluster_version: u16,
 }
 
 string_enum! { AccountKind { Anonymous, User, Key } }

@@ -38,8 +38,6 @@ pub struct SettingSpec {
     pub operator_key: bool,
     /// An automatic dead-letter queue cannot have the setting.
     pub source_only: bool,
-    /// Release 0.1.1 can declare the setting, so that needs no `tanda cluster finalize`.
-    pub declarable_in_upgrade: bool,
 }
 
 string_enum! {

@@ -1,7 +1,10 @@
 //! Admin requests to the running broker or to a dry run.
 
-use tanda_model::{AdminCall, Feature};
-use tanda_runtime::client::{ClientError, LocalClient};
+use tanda_model::{AdminCall, Feature, PasswordChange};
+use tanda_runtime::{
+    client::{ClientError, LocalClient},
+    credentials::password,
+};
 
 /// Answers admin requests.
 pub(crate) trait Admin {
@@ -12,9 +15,34 @@ pub(crate) trait Admin {
     /// Whether the broker is a node of a cluster, or has several shards.
     fn is_replicated(&self) -> bool;
 
-    fn supports(&self, feature: Feature) -> bool {
-        feature.is_in(self.cluster_version())
+    /// Fails if a node of the cluster may be unable to verify the new password.
+    fn check_password(&self, change: &PasswordChange) -> Result<(), NeedsFinalize> {
+        const PBKDF2: &str = "rabbit_password_hashing_pbkdf2_sha256";
+        match change {
+            PasswordChange::Set(hash) if password::export(hash.reveal()).0 == PBKDF2 => {
+                self.require(Feature::Pbkdf2Hashes, "a PBKDF2 password hash")
+            }
+            PasswordChange::Set(_) | PasswordChange::Keep | PasswordChange::Remove => Ok(()),
+        }
     }
+
+    /// Fails if the cluster version lacks `feature`, which the error calls `subject`.
+    fn require(&self, feature: Feature, subject: &str) -> Result<(), NeedsFinalize> {
+        if feature.is_in(self.cluster_version()) {
+            return Ok(());
+        }
+        let version = feature.version();
+        Err(NeedsFinalize(format!(
+            "{subject} needs cluster version {version}"
+        )))
+    }
+}
+
+/// Says what needs a newer cluster version.
+pub(crate) struct NeedsFinalize(pub(crate) String);
+
+impl NeedsFinalize {
+    pub(crate) const HINT: &str = "upgrade every node and run `tanda cluster finalize`";
 }
 
 impl Admin for LocalClient {

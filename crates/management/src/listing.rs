@@ -8,13 +8,13 @@ use tanda_api::{
     user::{Permission, TopicPermission},
 };
 use tanda_model::{
-    AdminCall, BindingInfo, Destination, ExchangeInfo, Feature, GroupId, GroupReply, GroupRequest,
-    Outcome, PolicyKind, QueueInfo, User, VhostId, VhostInfo,
+    AdminCall, BindingInfo, Destination, ExchangeInfo, GroupId, GroupReply, GroupRequest, Outcome,
+    QueueInfo, User, VhostId, VhostInfo,
     admin::admin_call,
     manage::{
         catalog::{NamedQueue, SliceHomes, SlicePolicies},
         monitor::Slice,
-        policy::{ListPolicies, ListPolicyEntries, PolicyEntry},
+        policy::{ListPolicyEntries, PolicyEntry},
         routing::{BindingCursor, BindingFilter, ReadBindings, SampleExchanges},
     },
 };
@@ -85,7 +85,7 @@ pub(crate) async fn policies_by_vhost(
     vhosts: &[VhostInfo],
 ) -> Result<ByVhost<PolicyEntry>, ClientError> {
     let mut all = ByVhost::new();
-    if vhosts.len() > 1 && client.supports(Feature::CatalogSlices) {
+    if vhosts.len() > 1 {
         for (vhost, entry) in slices(client, |from| SlicePolicies { from }).await? {
             all.entry(vhost).or_default().push(entry);
         }
@@ -102,7 +102,7 @@ pub(crate) async fn homes_by_vhost(
     client: &LocalClient,
     vhosts: &[VhostInfo],
 ) -> Result<ByVhost<NamedQueue<GroupId>>, ClientError> {
-    if vhosts.len() > 1 && client.supports(Feature::CatalogSlices) {
+    if vhosts.len() > 1 {
         let all = slices(client, |from| SliceHomes { from }).await?;
         return grouped(all, |a, b| a.0.cmp(&b.0)).await;
     }
@@ -263,13 +263,5 @@ pub(crate) async fn policies(
     client: &mut impl Admin,
     vhost: VhostId,
 ) -> Result<Vec<PolicyEntry>, ClientError> {
-    if client.supports(Feature::PolicyEntries) {
-        return client.ask(ListPolicyEntries { vhost }).await;
-    }
-    let (mut all, vhost) = (Vec::new(), Some(vhost));
-    for kind in [PolicyKind::Operator, PolicyKind::Regular] {
-        let listed = client.ask(ListPolicies { vhost, kind }).await?;
-        all.extend(listed.into_iter().map(|(_, it)| PolicyEntry::new(kind, it)));
-    }
-    Ok(all)
+    client.ask(ListPolicyEntries { vhost }).await
 }

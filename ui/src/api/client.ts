@@ -33,7 +33,7 @@ export class ApiError extends Error {
   get isNodeMissing(): boolean {
     const error = (this.body as Schemas["ErrorResponse"] | Schemas["RabbitError"])?.error;
     const code = typeof error === "string" ? error : error?.code;
-    return code === "node_unreachable" || code === "not_finalized";
+    return code === "node_unreachable";
   }
 }
 

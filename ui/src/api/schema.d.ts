@@ -7457,7 +7457,6 @@ export interface components {
             can_configure: boolean;
             can_monitor: boolean;
             can_set_policies: boolean;
-            cluster_version: number;
             configure_vhosts: string[] | null;
             grants_vhost: string;
             is_administrator: boolean;
@@ -7838,20 +7837,20 @@ export interface components {
             vhost: string;
         };
         DownQueue: {
-            arguments?: unknown;
-            auto_delete?: boolean;
+            arguments: unknown;
+            auto_delete: boolean;
             durable: boolean;
-            effective_policy_definition?: unknown;
+            effective_policy_definition: unknown;
             exclusive: boolean;
             members: string[];
             name: string;
             node: string;
             online: string[];
-            operator_policy?: string | null;
-            policy?: string | null;
+            operator_policy: string | null;
+            policy: string | null;
             reason: string;
             state: string;
-            type?: string;
+            type: string;
             vhost: string;
         };
         Durations: {
@@ -8437,7 +8436,7 @@ export interface components {
             reason: components["schemas"]["MissingReason"];
         };
         MissingOrderingKey: ("reject" | "unordered") | string;
-        MissingReason: ("unreachable" | "not_finalized" | "failed") | string;
+        MissingReason: ("unreachable" | "failed") | string;
         MissingThrottleKey: ("shared_bucket" | "unthrottled") | string;
         MoveProgress: {
             messages: number;
@@ -8786,7 +8785,7 @@ export interface components {
             total: number;
         };
         QueueHistory: {
-            ledger?: components["schemas"]["Ledger"] | null;
+            ledger: components["schemas"]["Ledger"];
             samples: components["schemas"]["QueueHistorySample"][];
         };
         QueueHistorySample: {
@@ -9064,7 +9063,6 @@ export interface components {
             accepts: string;
             argument: string | null;
             choices: string[];
-            declarable_in_upgrade: boolean;
             defaults: {
                 [key: string]: unknown;
             };

@@ -1,19 +1,14 @@
 import { useApi } from "../api/polling";
 import * as format from "../format";
-import { isFinalized } from "../state/session";
 
 type Connections = { connection: string } | { user: string } | { key_id: string };
 
 /** What closing connections deletes. A failed count must not stop an operator from ending access. */
 export function ConnectionLosses({ of: query }: { of: Connections }) {
-  const { data, error } = useApi("/api/tanda/connection-losses", isFinalized() ? {} : null, {
-    query,
-  });
-  const unknown = isFinalized()
-    ? error
-      ? `The broker cannot count their messages. ${error.message}`
-      : "Counting their messages…"
-    : "The broker cannot count their messages during the upgrade.";
+  const { data, error } = useApi("/api/tanda/connection-losses", {}, { query });
+  const unknown = error
+    ? `The broker cannot count their messages. ${error.message}`
+    : "Counting their messages…";
   return (
     <p aria-live="polite">
       A closed connection's exclusive queues are deleted, as are auto-delete queues that lose their

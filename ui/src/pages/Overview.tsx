@@ -5,7 +5,7 @@ import { Loaded, Notice } from "../components/status";
 import { Badge, Prose } from "../components/values";
 import * as format from "../format";
 import { scope } from "../state/preferences";
-import { account, hasVersion4 } from "../state/session";
+import { account } from "../state/session";
 import { AttentionCard, toneOf, useAttention } from "./Attention";
 import { BrokerCharts } from "./overview/BrokerCharts";
 import { LongestQueues } from "./overview/LongestQueues";
@@ -28,7 +28,7 @@ export function Overview() {
     </span>
   );
   return (
-    <Page title="Overview" subtitle={subtitle} actions={hasVersion4() && <TenantSearch />}>
+    <Page title="Overview" subtitle={subtitle} actions={<TenantSearch />}>
       <AttentionCard from={attention} vhost={vhost} />
       <Loaded from={overview}>
         {(data) => (

@@ -7,7 +7,7 @@ import { type Column, Table } from "../components/Table";
 import { Badge, Bar, Count, Stat } from "../components/values";
 import * as format from "../format";
 import { hrefWith } from "../state/route";
-import { account, hasVersion4 } from "../state/session";
+import { account } from "../state/session";
 import { OverrideTable, SetOverride } from "./ThrottleOverrides";
 import { keyText, limitText } from "./Throttles";
 
@@ -30,7 +30,7 @@ export function Throttle({ vhost, name }: { vhost?: string; name: string }) {
               <Stat label="Queues" value={format.count(data.queue_count)} />
             </div>
             <Buckets state={data} />
-            {hasVersion4() && <Overrides state={data} />}
+            <Overrides state={data} />
             <Card title="Applies to">
               <div class="badges">
                 {data.queues.map((queue, index) => (

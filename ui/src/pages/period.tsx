@@ -5,7 +5,6 @@ import { useApi } from "../api/polling";
 import type { Mark } from "../components/Chart";
 import * as format from "../format";
 import { setFilters, useFilters } from "../state/route";
-import { hasVersion5 } from "../state/session";
 import { textOf } from "./events/text";
 
 export const [TEN_MINUTES, HOUR, DAY] = [600, 3600, 86_400];
@@ -20,7 +19,7 @@ export function useAge(ages: number[]): number {
 
 export function useMarks(query: { age: number; vhost?: string; queue?: string }): Mark[] {
   const options = { query: { ...query, limit: MARKS_MAX }, everyMs: 10_000 };
-  const { data } = useApi("/api/tanda/events", hasVersion5() ? {} : null, options);
+  const { data } = useApi("/api/tanda/events", {}, options);
   return data?.events.map((it) => ({ at_ms: it.at_ms, text: textOf(it) })) ?? [];
 }
 

@@ -5,7 +5,7 @@ import { useApi } from "../api/polling";
 import { Notice } from "../components/status";
 import { Prose } from "../components/values";
 import { href } from "../state/route";
-import { isFinalized } from "../state/session";
+import { account } from "../state/session";
 import { useStore } from "../state/store";
 import { UpgradeNotice } from "./UpgradeNotice";
 
@@ -36,7 +36,7 @@ export function Banners() {
           </p>
         </Notice>
       ))}
-      {!isFinalized() && <UpgradeNotice />}
+      {account().needs_finalize && <UpgradeNotice />}
     </div>
   );
 }

@@ -5,7 +5,7 @@ import { Notice } from "../components/status";
 
 const CHECK_MS = 3000;
 
-/** Explains the missing actions, and reloads the account once the upgrade is complete. */
+/** Reloads the account once the upgrade is complete. */
 export function UpgradeNotice() {
   useEffect(() => {
     const check = async () => {
@@ -19,8 +19,8 @@ export function UpgradeNotice() {
   return (
     <Notice tone="info" title="The upgrade of the cluster is not complete.">
       <p>
-        Pauses, limits, removals, single jobs and changes of queue settings are unavailable. Upgrade
-        every node, and run <code>tanda cluster finalize</code>.
+        Some features of this release are unavailable. Upgrade every node, and run{" "}
+        <code>tanda cluster finalize</code>.
       </p>
     </Notice>
   );

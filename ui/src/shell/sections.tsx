@@ -37,8 +37,6 @@ interface Section {
   icon: IconName;
   group?: string;
   needs?: "can_monitor" | "can_set_policies" | "is_administrator";
-  /** The cluster version that the page needs. */
-  since?: number;
   /** Takes the segments after `path`. */
   page(...segments: string[]): VNode;
 }
@@ -57,7 +55,6 @@ const SECTIONS: Section[] = [
     path: "running",
     label: "Running jobs",
     icon: "running",
-    since: 5,
     page: (vhost, queue) => <Running {...{ vhost, queue }} />,
   },
   {
@@ -70,7 +67,6 @@ const SECTIONS: Section[] = [
     path: "events",
     label: "Events",
     icon: "event",
-    since: 5,
     page: (vhost, queue) => <Events {...{ vhost, queue }} />,
   },
   {
@@ -152,9 +148,7 @@ const SECTIONS: Section[] = [
 ];
 
 export function sectionsOf(account: Account): Section[] {
-  return SECTIONS.filter(
-    ({ needs, since = 0 }) => (!needs || account[needs]) && (account.cluster_version ?? 0) >= since,
-  );
+  return SECTIONS.filter(({ needs }) => !needs || account[needs]);
 }
 
 export function CurrentPage({ account, segments }: { account: Account; segments: string[] }) {

@@ -30,15 +30,3 @@ export async function logOut() {
   session.set(null);
   navigate("");
 }
-
-/** False at cluster version 1, which refuses some of the UI's actions. */
-export const isFinalized = () => !account().needs_finalize;
-
-/** Schedules and forgetting keys need cluster version 3. */
-export const hasVersion3 = () => (account().cluster_version ?? 0) >= 3;
-
-/** Batches, overrides and the report of a tenant in all queues need cluster version 4. */
-export const hasVersion4 = () => (account().cluster_version ?? 0) >= 4;
-
-/** Blocking a batch, job times and events need cluster version 5. */
-export const hasVersion5 = () => (account().cluster_version ?? 0) >= 5;

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use tanda_model::{
-    BindingInfo, ExchangeInfo, Feature, Outcome, Quota, Subject, VhostId, VhostInfo,
+    BindingInfo, ExchangeInfo, Outcome, Quota, Subject, VhostId, VhostInfo,
     manage::{
         catalog::{NamedQueue, SliceDefinitions},
         policy::{PolicyEntry, ThrottleOverride},
@@ -55,16 +55,14 @@ async fn queues(
     client: &LocalClient,
     vhosts: &[VhostInfo],
 ) -> Result<ByVhost<NamedQueue<QueueDefinition>>, ClientError> {
-    let (vhost, mut all) = (listing::only(vhosts), Vec::new());
-    if client.supports(Feature::CatalogSlices) {
-        all = listing::slices(client, |from| SliceDefinitions { vhost, from }).await?;
-    }
+    let vhost = listing::only(vhosts);
+    let all = listing::slices(client, |from| SliceDefinitions { vhost, from }).await?;
     let mut all = listing::grouped(all, |a, b| a.0.cmp(&b.0)).await?;
     if client.cluster().is_none() {
         return Ok(all);
     }
-    // A queue that no slice had is moving, or its group has no leader, or the cluster is not
-    // finalized. A request for the queue itself finds it, or fails.
+    // A queue that no slice had is moving, or its group has no leader. A request for the queue
+    // itself finds it, or fails.
     for (vhost, homes) in listing::homes_by_vhost(client, vhosts).await? {
         let known = all.entry(vhost).or_default();
         for (name, _) in homes {
@@ -84,9 +82,6 @@ async fn schedules(
     queues: &ByVhost<NamedQueue<QueueDefinition>>,
 ) -> Result<ByVhost<NamedQueue<ScheduleReport>>, ClientError> {
     let mut all = ByVhost::new();
-    if !client.supports(Feature::Schedules) {
-        return Ok(all);
-    }
     // A cluster's slices can lack a queue that moves or has no leader. Only a sample from the group
     // that serves a queue proves that it has no schedule, and only such a sample has a demand.
     let (vhost, is_cluster) = (listing::only(vhosts), client.cluster().is_some());

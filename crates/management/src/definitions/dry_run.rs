@@ -73,6 +73,7 @@ pub(super) struct DryRun {
     users: Option<Arc<UserTable>>,
     /// Set when the real broker has a data directory, whose objects this engine lacks.
     pub(super) is_incomplete: bool,
+    /// Of the real broker.
     pub(super) cluster_version: u16,
     /// Of the real broker.
     pub(super) is_replicated: bool,

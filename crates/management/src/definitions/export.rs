@@ -7,8 +7,8 @@ use tanda_api::{
     schedule::ScheduleDefinition,
 };
 use tanda_model::{
-    Destination, Feature, PolicyKind, Subject, VhostInfo, VhostMetadata,
-    manage::policy::ListVhostMetadata, settings::QueueDefinition,
+    Destination, PolicyKind, Subject, VhostInfo, VhostMetadata, manage::policy::ListVhostMetadata,
+    settings::QueueDefinition,
 };
 use tanda_runtime::{
     client::{ClientError, LocalClient},
@@ -97,7 +97,6 @@ fn empty(config: &Config) -> Export {
 struct Exporter<'a> {
     contents: Contents,
     config: &'a Config,
-    has_all_settings: bool,
 }
 
 impl<'a> Exporter<'a> {
@@ -109,7 +108,6 @@ impl<'a> Exporter<'a> {
         Ok(Self {
             contents: Contents::read(client, vhosts).await?,
             config,
-            has_all_settings: client.supports(Feature::AllSettings),
         })
     }
 
@@ -128,7 +126,7 @@ impl<'a> Exporter<'a> {
         for entry in contents.policies.remove(id).unwrap_or_default() {
             consume_budget().await;
             let json = policy::to_export(name, &entry);
-            let is_tandas = entry.policy.needs_settings_version();
+            let is_tandas = policy::is_tandas(&entry.policy);
             match entry.kind {
                 PolicyKind::Regular if is_tandas => document.tanda_policies.push(json),
                 PolicyKind::Operator if is_tandas => document.tanda_operator_policies.push(json),
@@ -196,19 +194,14 @@ impl<'a> Exporter<'a> {
                 ..Queue::default()
             };
         }
-        let mut entry = QueueExport {
+        QueueExport {
             own,
             defaults: &tanda_runtime::settings::defaults(self.config),
             presets: &self.config.compatibility.behaviour().presets,
             needs_type: metadata.default_queue_type.is_some()
                 || self.config.queue_default_type != tanda_model::QueueKind::Classic,
         }
-        .entry();
-        // Such a cluster must be able to import its own export.
-        if !self.has_all_settings {
-            entry.settings.clear();
-        }
-        entry
+        .entry()
     }
 
     fn users(&self, newest: &Principals) -> Vec<User> {

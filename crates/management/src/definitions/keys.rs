@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use tanda_model::settings::{KeyValue, QueueDefinition, Setting, SettingValue, Values};
-use tanda_model::{Defaults, Feature};
+use tanda_model::{CLUSTER_VERSION, Defaults};
 
 use super::entry::Object;
 use super::fila::FilaQueue;
@@ -42,16 +42,16 @@ fn keep_fairness_parts(entry: &mut Object, field: &str) {
     for setting in [Setting::OrderingKey, Setting::DedupKey] {
         if let Some(given) = value_in(entry, field, setting)
             && let Ok(stored) =
-                KeyValue(setting, &given).stored(&Values::default(), Feature::KeySyntax.version())
-            && let key = KeyValue(setting, &stored)
-            && key.ignores_tenant_header()
+                KeyValue(setting, &given).stored(&Values::default(), CLUSTER_VERSION)
+            && let mut key = json::value(Some(&stored))
+            // Only a key with that part ends with a mark (ADR 29).
+            && let Some(last) = key.as_array_mut().and_then(|it| it.last_mut())
+            && let Some(mark) = last.get_mut("fairness-key")
             && let Value::Object(values) =
                 entry.entry(field).or_insert_with(|| Object::new().into())
         {
-            values.insert(
-                setting.name().to_owned(),
-                json::value(Some(&key.exported())),
-            );
+            *mark = "publisher".into();
+            values.insert(setting.name().to_owned(), key);
         }
     }
 }
@@ -79,7 +79,7 @@ pub(super) fn export(
             && let Some(setting) = Setting::from_name(name)
             && let Some(stored) = parse(setting, value).filter(|it| is_stored(setting, it))
             && let key = KeyValue(setting, &stored)
-            // A leader of release 0.1.3 would refuse such an argument, so `settings` has the key.
+            // The argument stays as it was declared, and `settings` has such a key.
             && (prefix.is_empty() || !key.ignores_tenant_header())
             && let exported = key.exported()
             && exported != stored

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, pin::Pin};
 
 use tanda_model::{
-    AdminCall, Destination, Feature, NewTopicPermissions, NewVhostPermissions, PermissionError,
-    Resource, Subject, VhostId,
+    AdminCall, Destination, NewTopicPermissions, NewVhostPermissions, PermissionError, Resource,
+    Subject, VhostId,
     admin::admin_call,
     manage::{
         policy::{ListVhostMetadata, PolicyEntry, SetVhostMetadata},
@@ -145,7 +145,10 @@ impl<T: Target> Import<'_, T> {
         for Item { label, value } in items {
             let user = self.target.prepare(value).await?;
             let name = user.name.clone();
-            let outcome = self.change(admin_call::PutUser { new: user }).await?;
+            let outcome = match self.target.check_password(&user.password) {
+                Ok(()) => self.change(admin_call::PutUser { new: user }).await?,
+                Err(error) => Err(error.into()),
+            };
             if !self.record("users", &label, outcome) {
                 self.failed.users.insert(name);
             }
@@ -332,13 +335,8 @@ impl<T: Target> Import<'_, T> {
 
     async fn schedules(
         &mut self,
-        mut items: Vec<Item<InVhost<SetSchedule>>>,
+        items: Vec<Item<InVhost<SetSchedule>>>,
     ) -> Result<(), ClientError> {
-        if !self.target.supports(Feature::CronBothDays) {
-            for it in &mut items {
-                it.value.1.spec.rule.downgrade();
-            }
-        }
         for (Item { label, value }, outcome) in self.store(items).await? {
             if self.record("tanda_schedules", &label, outcome)
                 && let Some(warning) = value.1.spec.rule.downgrade_warning()

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tanda_api::{queue, throttle as api};
 use tanda_model::{
-    Feature, ThrottleLimit, ThrottleUnit, VhostId,
+    ThrottleLimit, ThrottleUnit, VhostId,
     manage::policy::{ListThrottleOverrides, ThrottleOverride},
 };
 use tanda_runtime::client::{ClientError, LocalClient};
@@ -33,9 +33,6 @@ pub(crate) async fn list(
     vhost: Option<VhostId>,
     value: Option<&str>,
 ) -> Result<ByVhost<ThrottleOverride>, ClientError> {
-    if !client.supports(Feature::ThrottleOverrides) {
-        return Ok(ByVhost::new());
-    }
     let value = value.map(str::to_owned);
     let all = client.ask(ListThrottleOverrides { vhost, value }).await?;
     listing::grouped(all, |a, b| {

@@ -11,10 +11,14 @@ pub(crate) mod store;
 
 use serde_json::{Value, json};
 use tanda_api::policy::{self, Parameter};
-use tanda_model::{ApplyTo, Policy, PolicyKind, manage::policy::PolicyEntry, settings::KeyTable};
+use tanda_model::{
+    ApplyTo, Policy, PolicyKind,
+    manage::policy::PolicyEntry,
+    settings::{KeyTable, Setting, SettingValue},
+};
 
 use super::entry::{Entry, Object};
-use crate::arguments;
+use crate::{arguments, settings};
 
 /// The parameter component under which RabbitMQ lists operator policies.
 pub(crate) const OPERATOR_COMPONENT: &str = "operator_policy";
@@ -37,6 +41,21 @@ pub(crate) fn from_body(
     Ok(policy)
 }
 
+/// Whether an export puts the policy into Tanda's own lists, which RabbitMQ ignores.
+pub(super) fn is_tandas(policy: &Policy) -> bool {
+    use Setting::{
+        MaxPriority, RetryBackoff, RetryInitial, RetryMax, SingleActiveConsumer, Throttles,
+    };
+    let is_common = |(setting, value): (Setting, &SettingValue)| {
+        matches!(setting, Throttles | RetryBackoff | RetryInitial | RetryMax)
+            || setting.spec().is_legacy_argument
+                && !matches!(setting, MaxPriority | SingleActiveConsumer)
+                && !matches!(value, SettingValue::List(_))
+    };
+    let values = settings::of_policy(&policy.definition);
+    policy.apply_to == ApplyTo::FilaQueues || !values.iter().all(is_common)
+}
+
 pub(super) fn read(
     name: String,
     kind: PolicyKind,
@@ -44,7 +63,7 @@ pub(super) fn read(
 ) -> Result<PolicyEntry, String> {
     let (apply_to, priority) = (apply_to(entry)?, priority(entry)?);
     let mut definition = entry.object("definition")?;
-    crate::settings::json::use_released_names(&mut definition, "")?;
+    settings::json::use_released_names(&mut definition, "")?;
     definition
         .values_mut()
         .for_each(arguments::whole_floats_to_integers);

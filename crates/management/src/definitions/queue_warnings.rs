@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::{
-    Defaults, VhostId,
+    VhostId,
     admin::admin_call,
     manage::{routing::SampleExchange, settings::SettingsReport},
     parameter::definition::ALTERNATE_EXCHANGE,
@@ -55,7 +55,7 @@ async fn find(
         let Some(&id) = vhosts.get(&vhost) else {
             continue;
         };
-        let Some(report) = settings::report(target, id, &name, &Defaults::default()).await? else {
+        let Some(report) = settings::report(target, id, &name).await? else {
             continue;
         };
         let dropping = dropped_jobs(target, id, &name, &report).await?;

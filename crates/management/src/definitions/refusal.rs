@@ -5,6 +5,7 @@ use tanda_model::{
     manage::schedules::ScheduleError, schedule::SCHEDULES_MAX,
 };
 
+use crate::admin::NeedsFinalize;
 use crate::settings::NO_SCRIPT_HOST;
 
 const STORAGE: &str = "the broker is out of memory or storage";
@@ -25,6 +26,12 @@ impl From<TopologyError> for Refusal {
         } else {
             Self::Invalid(error.text)
         }
+    }
+}
+
+impl From<NeedsFinalize> for Refusal {
+    fn from(NeedsFinalize(message): NeedsFinalize) -> Self {
+        Self::Invalid(format!("{message}; {}", NeedsFinalize::HINT))
     }
 }
 
@@ -95,12 +102,9 @@ impl From<ScheduleError> for Refusal {
     fn from(error: ScheduleError) -> Self {
         Self::Invalid(match error {
             ScheduleError::QueueNotFound => return UpdateQueueError::NotFound.into(),
-            ScheduleError::NeedsFinalize => {
-                "schedules need a newer cluster version; run `tanda cluster finalize`".to_owned()
-            }
             ScheduleError::TooMany => format!("the queue has {SCHEDULES_MAX} schedules already"),
             ScheduleError::Invalid(problem) | ScheduleError::NoRoom(problem) => problem,
-            ScheduleError::NotFound | ScheduleError::Refused(_) => {
+            ScheduleError::NotFound | ScheduleError::NeedsFinalize | ScheduleError::Refused(_) => {
                 "the queue does not accept the schedule".to_owned()
             }
         })

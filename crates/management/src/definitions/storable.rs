@@ -1,13 +1,12 @@
 //! The requests that store the entries of a virtual host.
 
 use tanda_model::{
-    BindingSpec, ExchangeSpec, Feature, PermissionError, VhostId,
+    BindingSpec, ExchangeSpec, PermissionError, VhostId,
     admin::admin_call,
     manage::{
         policy::{SetThrottleOverride, ThrottleOverride},
-        schedules::{ScheduleError, SetSchedule},
+        schedules::SetSchedule,
     },
-    settings::NEEDS_FINALIZE,
 };
 use tanda_runtime::client::ClientError;
 
@@ -95,13 +94,6 @@ impl Storable for ThrottleOverride {
     }
 
     async fn store(&self, to: &mut impl Admin, vhost: VhostId) -> Result<Outcome, ClientError> {
-        let refused = |part| Err(Refusal::Invalid(format!("{part} {NEEDS_FINALIZE}")));
-        if !to.supports(Feature::ThrottleOverrides) {
-            return Ok(refused("an override"));
-        }
-        if self.counts.is_some() && !to.supports(Feature::ThrottleUnits) {
-            return Ok(refused("its counts"));
-        }
         let entry = self.clone();
         Ok(outcome(to.ask(SetThrottleOverride { vhost, entry }).await?))
     }
@@ -113,10 +105,6 @@ impl Storable for SetSchedule {
     }
 
     async fn store(&self, to: &mut impl Admin, vhost: VhostId) -> Result<Outcome, ClientError> {
-        // An older leader cannot decode the request.
-        if !to.supports(Feature::Schedules) {
-            return Ok(Err(ScheduleError::NeedsFinalize.into()));
-        }
         let request = Self {
             vhost,
             ..self.clone()

@@ -33,6 +33,24 @@ fn assert_says(messages: &[String], expected: &[&str]) {
     }
 }
 
+#[test]
+fn a_pbkdf2_hash_needs_cluster_version_7() {
+    let document = json!({"users": [
+        {"name": "new", "password_hash": "A".repeat(64), "tags": [],
+         "hashing_algorithm": "rabbit_password_hashing_pbkdf2_sha256"},
+        {"name": "old", "password_hash": "A".repeat(48), "tags": []},
+    ]});
+    let refusal = "needs cluster version 7; upgrade every node and run `tanda cluster finalize`";
+    for (version, refusals) in [(6, &[refusal][..]), (7, &[])] {
+        let mut broker = broker();
+        broker.cluster_version = version;
+        let report = import_into(&mut broker, &document, None);
+        assert_says(&report.refused.lines(), refusals);
+        assert_eq!(broker.user("new").is_some(), refusals.is_empty());
+        assert!(broker.user("old").is_some());
+    }
+}
+
 fn grant(user: &str, vhost: &str) -> Value {
     json!({"user": user, "vhost": vhost, "configure": ".*", "write": ".*", "read": ".*"})
 }

@@ -9,7 +9,8 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     let applied = &facts.details().policy;
     let pending = |key: &String| {
         let (settings, ends): (&[_], _) = match key.as_str() {
-            "ordering-key" => (
+            "debounce" => (&[Setting::Debounce], "the new ordering is in effect"),
+            _ => (
                 &[
                     Setting::OrderingKey,
                     Setting::Ordering,
@@ -19,11 +20,6 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
                     Some(_) => "the queue and its dead-letter queue are empty",
                     None => "consumers have emptied the queue",
                 },
-            ),
-            "debounce" => (&[Setting::Debounce], "the new ordering is in effect"),
-            _ => (
-                &[Setting::Throttles],
-                "the queue's leader has a release later than 0.1.4",
             ),
         };
         let (place, kind, name) = match settings.iter().find_map(|it| facts.policy_of(*it)) {

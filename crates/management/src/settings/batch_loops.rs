@@ -7,7 +7,7 @@ use std::{
 };
 
 use tanda_model::{
-    Feature, VhostId,
+    VhostId,
     manage::settings::{SettingsReport, ShowSettings},
     settings::{DeadLetterTarget, Setting},
 };
@@ -61,7 +61,7 @@ impl BatchLoops {
         let stop = Stop::of(report);
         let has_exchange = matches!(stop.target, DeadLetterTarget::Exchange { .. });
         let mut found = Vec::new();
-        if !(stop.has_batches || has_exchange) || !client.supports(Feature::JobBatches) {
+        if !(stop.has_batches || has_exchange) {
             return Ok(found);
         }
         self.queues.insert(name.to_owned(), Some(stop));

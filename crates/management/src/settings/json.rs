@@ -14,7 +14,7 @@ pub(crate) fn changes(mut object: Map<String, Value>) -> Result<Changes, String>
     Changes::parse(&arguments::encode(&object)?)
 }
 
-/// Renames `tenant-header` to the name that every release reads. `prefix` is `x-` for arguments.
+/// Renames `tenant-header` to the name that is stored. `prefix` is `x-` for arguments.
 pub(crate) fn use_released_names(
     object: &mut Map<String, Value>,
     prefix: &str,

@@ -11,9 +11,9 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tanda_model::{
-    AdminCall, AdminReply, AdminRequest, ClusterView, Event, Feature, KvError, KvInput, KvReply,
-    KvRequest, Outcome, PublishBatch, PublishResult, QueueEvent, QueueRequest, Reasons, ReplyTo,
-    Request, Subject,
+    AdminCall, AdminReply, AdminRequest, ClusterView, Event, KvError, KvInput, KvReply, KvRequest,
+    Outcome, PublishBatch, PublishResult, QueueEvent, QueueRequest, Reasons, ReplyTo, Request,
+    Subject,
 };
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch},
@@ -108,11 +108,6 @@ impl LocalClient {
             permits: Arc::clone(&self.bulk_permits),
             ..self.clone()
         }
-    }
-
-    /// Whether the cluster version in force has this feature.
-    pub fn supports(&self, feature: Feature) -> bool {
-        feature.is_in(self.cluster_version())
     }
 
     /// The cluster version in force. A single node always has the newest.

@@ -8,7 +8,7 @@ import { PagedTable } from "../../components/PagedTable";
 import { Empty } from "../../components/status";
 import { Badge, Time } from "../../components/values";
 import { href } from "../../state/route";
-import { account, isFinalized } from "../../state/session";
+import { account } from "../../state/session";
 import { ConnectionLosses } from "../ConnectionLosses";
 import { Quota } from "./Quota";
 
@@ -161,9 +161,7 @@ function Create() {
     <Action label="Create key" submit="Create" title="Create an API key" run={run} primary>
       <div class="fields">
         <Input name="name" label="Name" required />
-        {isFinalized() && (
-          <Input name="vhost" label="Bind to virtual host" placeholder="not bound" />
-        )}
+        <Input name="vhost" label="Bind to virtual host" placeholder="not bound" />
         <Input name="days" label="Lifetime in days" type="number" placeholder="no limit" />
       </div>
       <GrantFields />

@@ -7,7 +7,6 @@ import { QueueLink, TenantLink } from "../../components/links";
 import { Table } from "../../components/Table";
 import { Badge, Time } from "../../components/values";
 import * as format from "../../format";
-import { hasVersion5 } from "../../state/session";
 import type { QueueId } from "../queue/Queue";
 
 type Batch = Schemas["JobBatch"];
@@ -108,12 +107,10 @@ function Cancel({ queue, batch }: Props) {
           : "The batch has finished, so the broker only drops its waiting final job."}{" "}
         You cannot undo this.
       </p>
-      {hasVersion5() && (
-        <Checkbox
-          name="block"
-          label="Also remove later jobs of this name, until the queue forgets the batch"
-        />
-      )}
+      <Checkbox
+        name="block"
+        label="Also remove later jobs of this name, until the queue forgets the batch"
+      />
     </Action>
   );
 }

@@ -2,7 +2,6 @@
 
 import { ApiError, type Schemas, send, urlOf } from "../../api/client";
 import type { Filters } from "../../state/route";
-import { hasVersion4 } from "../../state/session";
 import type { QueueId } from "../queue/Queue";
 import { PAYLOAD_BYTES } from "./content";
 
@@ -50,7 +49,7 @@ export async function findMessage(
   fairnessKey: string,
 ): Promise<Schemas["MessageDetails"] | undefined> {
   const path = "/api/tanda/vhosts/{vhost}/queues/{name}/messages/{id}";
-  const byKey = { by: "idempotency_key", ...(hasVersion4() && { outcome: true }) };
+  const byKey = { by: "idempotency_key", outcome: true };
   // A queue's `dedup-key` can have the fairness key too.
   const both = fairnessKey ? [{ ...byKey, fairness_key: fairnessKey }] : [];
   for (const selector of [{ by: "id" }, byKey, ...both]) {

@@ -7,7 +7,6 @@ import { Card } from "../../components/layout";
 import { Badge } from "../../components/values";
 import * as format from "../../format";
 import { href } from "../../state/route";
-import { hasVersion5 } from "../../state/session";
 import { DAY, HOUR, joined, PeriodBar, TEN_MINUTES, useAge, useMarks } from "../period";
 import { type Depths, RATES, type Rates, STATES } from "../states";
 import { TOTALS_MS } from "./Totals";
@@ -39,7 +38,7 @@ export function BrokerCharts({ overview, isScoped }: { overview: Overview; isSco
   return (
     <>
       <PeriodBar ages={AGES} since={stored[0]?.at_ms}>
-        {hasVersion5() && <a href={href("events")}>Events</a>}
+        <a href={href("events")}>Events</a>
       </PeriodBar>
       <div class="columns">
         <Card title={`Where jobs are${scope}`} aside={aside}>

@@ -23,7 +23,6 @@ const ALTERNATE_EXCHANGE: Spec = {
   fixed: false,
   operator_key: false,
   source_only: false,
-  declarable_in_upgrade: false,
 };
 
 /** The settings that the account may put into a policy of this kind. */

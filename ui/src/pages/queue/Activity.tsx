@@ -8,7 +8,6 @@ import { Chart, type Timeline } from "../../components/Chart";
 import { Card } from "../../components/layout";
 import * as format from "../../format";
 import { href } from "../../state/route";
-import { hasVersion3, hasVersion5 } from "../../state/session";
 import { DAY, HOUR, PeriodBar, useAge, useMarks } from "../period";
 import { RATES, STATES } from "../states";
 import { Tenants } from "../tenant/Tenants";
@@ -34,14 +33,14 @@ export function Activity({ queue, access }: { queue: QueueInfo; access?: QueueAc
   const { ledger, ...history } = useHistory(queue, age);
   const timeline = { ...history, marks: useMarks({ vhost, queue: name, age }) };
   const isDeadLetterQueue = Boolean(access?.automatic_dead_letter_queue);
-  const hasTimes = hasVersion5() && (mayInspect || access?.read) && !isDeadLetterQueue;
+  const hasTimes = (mayInspect || access?.read) && !isDeadLetterQueue;
   const path = "/api/tanda/vhosts/{vhost}/queues/{name}/times";
   const times = useApi(path, hasTimes ? queue : null, { everyMs: 4000 }).data;
   return (
     <>
       <PeriodBar ages={AGES} since={history.samples[0]?.at_ms}>
         {hasTimes && <a href={href("running", vhost, name)}>Running jobs</a>}
-        {hasVersion5() && <a href={href("events", vhost, name)}>Events</a>}
+        <a href={href("events", vhost, name)}>Events</a>
       </PeriodBar>
       {hasTimes && (
         <TimeStats
@@ -67,19 +66,17 @@ export function Activity({ queue, access }: { queue: QueueInfo; access?: QueueAc
       )}
       {mayInspect && <Tenants queue={queue} />}
       <Consumers queue={queue} mayInspect={mayInspect} />
-      {hasVersion3() && (
-        <div class="columns">
-          <RateChart {...timeline} />
-          {ledger && <Ledger of={ledger} />}
-        </div>
-      )}
+      <div class="columns">
+        <RateChart {...timeline} />
+        {ledger && <Ledger of={ledger} />}
+      </div>
     </>
   );
 }
 
 function Charts(props: { queue: QueueInfo; timeline: History; isDeadLetterQueue: boolean }) {
   const { queue, timeline } = props;
-  const hasJobs = hasVersion3() && !props.isDeadLetterQueue;
+  const hasJobs = !props.isDeadLetterQueue;
   const oldestMs = queue.oldest_message_age_ms;
   const oldest =
     hasJobs || oldestMs == null ? "" : ` · oldest waiting: ${format.duration(oldestMs)}`;
@@ -102,7 +99,7 @@ function Charts(props: { queue: QueueInfo; timeline: History; isDeadLetterQueue:
             total
           />
         </Card>
-        {hasVersion3() ? <OutcomeChart {...timeline} /> : <RateChart {...timeline} />}
+        <OutcomeChart {...timeline} />
       </div>
     </>
   );

@@ -2,7 +2,6 @@
 
 import type { ComponentChildren } from "preact";
 import { queueHref } from "../../components/links";
-import { isFinalized } from "../../state/session";
 import type { QueueAccess } from "./access";
 import { PauseOrResume } from "./Pause";
 import type { QueueId } from "./Queue";
@@ -59,7 +58,7 @@ function actionOf(
   const tab = access.read && TABS[verb];
   if (tab) return link(`the ${tab[0]} tab`, queueHref(queue, tab[1]));
   if (verb === "queue show") return link("the Settings tab", queueHref(queue, "settings"));
-  if (!access.configure || !isFinalized()) return undefined;
+  if (!access.configure) return undefined;
   if (verb === "queue resume") return <PauseOrResume queue={queue} tenant={tenant} isPaused />;
   if (verb === "queue update" && argument?.startsWith("--")) {
     // A placeholder, such as DURATION, is in capitals.

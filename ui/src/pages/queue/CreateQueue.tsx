@@ -7,7 +7,7 @@ import { Action } from "../../components/dialog";
 import { Input, Select, VhostSelect } from "../../components/fields";
 import type { Values } from "../../components/form";
 import { navigate } from "../../state/route";
-import { account, isFinalized } from "../../state/session";
+import { account } from "../../state/session";
 import { SettingGroups } from "./SettingField";
 import { readChanges, type Spec } from "./settingValues";
 
@@ -17,9 +17,7 @@ export function CreateQueue() {
   const table = useApi("/api/tanda/queue-settings", {}, { everyMs: 0 }).data;
   if (!table || !account().can_configure) return null;
   const maySetScripts = account().is_administrator || account().kind !== "user";
-  const specs = table.settings
-    .filter((it) => maySetScripts || it.type !== "script")
-    .filter((it) => isFinalized() || it.declarable_in_upgrade);
+  const specs = table.settings.filter((it) => maySetScripts || it.type !== "script");
   const run = async (values: Values) => {
     const queue = { vhost: values.text("vhost"), name: values.text("name") };
     const settings = readChanges(specs, values);
@@ -28,7 +26,7 @@ export function CreateQueue() {
         body: settings,
       });
     } else {
-      // A declaration takes the virtual host's default type, and works during an upgrade.
+      // A declaration takes the virtual host's default type.
       const given = specs.filter((it) => it.argument && it.name in settings);
       const body = {
         durable: settings.durable !== false,
@@ -60,9 +58,7 @@ function Fields({ specs }: { specs: Spec[] }) {
             name={TYPE}
             label="Type"
             hint={typeSpec?.help}
-            options={["", ...(typeSpec?.choices ?? [])].filter(
-              (it) => isFinalized() || it !== "fila",
-            )}
+            options={["", ...(typeSpec?.choices ?? [])]}
             placeholder="the virtual host's default"
           />
         </div>

@@ -12,7 +12,6 @@ import { type Column, Table } from "../../components/Table";
 import { Badge, Time } from "../../components/values";
 import * as format from "../../format";
 import { hrefWith } from "../../state/route";
-import { isFinalized } from "../../state/session";
 import { cameBack, originFilter, type Source } from "./deadLetters";
 import { JobAction } from "./JobAction";
 import { REDRIVE, REMOVAL } from "./jobs";
@@ -114,7 +113,7 @@ export function DeadLetterGroups(props: {
             rowKey={(it) => keyOf(it) + filterOf(it.part)}
             columns={columnsOf(
               { queue, header },
-              isFinalized() && (source.kind !== "self" || scan.isComplete),
+              source.kind !== "self" || scan.isComplete,
               mayBeLive,
             )}
             empty={scan.isComplete && <Empty icon="ok" title="No dead letters" />}
@@ -169,12 +168,7 @@ function columnsOf(
     {
       label: "Count",
       numeric: true,
-      cell: (it) =>
-        isFinalized() ? (
-          <a href={messagesOf(it)}>{format.count((it.part ?? it).count)}</a>
-        ) : (
-          format.count((it.part ?? it).count)
-        ),
+      cell: (it) => <a href={messagesOf(it)}>{format.count((it.part ?? it).count)}</a>,
     },
     {
       label: "",

@@ -2,11 +2,10 @@
 
 import { Checkbox } from "../../components/fields";
 import type { Values } from "../../components/form";
-import { hasVersion3 } from "../../state/session";
 
 export function ForgetKey() {
   const label = "Forget deduplication keys, so that a publisher can send the same job again";
-  return hasVersion3() ? <Checkbox name="forget_key" label={label} /> : null;
+  return <Checkbox name="forget_key" label={label} />;
 }
 
 /** Undefined leaves the field out of the request. */

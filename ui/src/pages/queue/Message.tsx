@@ -7,7 +7,7 @@ import { Card, Page } from "../../components/layout";
 import { QueueLink } from "../../components/links";
 import { Loaded, Notice } from "../../components/status";
 import * as format from "../../format";
-import { account, isFinalized } from "../../state/session";
+import { account } from "../../state/session";
 import { Details, lastErrorOf, originOf, PAYLOAD_BYTES, Payload, State } from "../message/content";
 import { Departed } from "../message/Departed";
 import { MessageActions } from "../message/MessageActions";
@@ -22,7 +22,7 @@ type Props = { queue: QueueId; id: string };
 
 export function Message({ queue, id }: Props) {
   const access = useApi(ACCESS, queue, { everyMs: 0 });
-  if (access.data?.read && isFinalized()) return <ReadableMessage queue={queue} id={id} />;
+  if (access.data?.read) return <ReadableMessage queue={queue} id={id} />;
   return (
     <Page title={id} parent={[queue.name, "queues", queue.vhost, queue.name]}>
       <Loaded from={access}>
@@ -31,11 +31,7 @@ export function Message({ queue, id }: Props) {
             {(configure || account().can_monitor) && <Findings queue={queue} message={id} />}
             <Notice
               tone="info"
-              title={
-                isFinalized()
-                  ? `The content and history need the read permission on ${queue.name}.`
-                  : "During the upgrade, only the queue's Jobs tab shows the content."
-              }
+              title={`The content and history need the read permission on ${queue.name}.`}
             />
           </>
         )}

@@ -14,7 +14,6 @@ import { Empty, Failure, Loaded, Notice } from "../../components/status";
 import { Badge, Time } from "../../components/values";
 import * as format from "../../format";
 import { type Filters, hrefWith, navigate, setFilters, useFilters } from "../../state/route";
-import { hasVersion5, isFinalized } from "../../state/session";
 import { Details, lastErrorOf, type MessageProps, Payload, State } from "../message/content";
 import { TrackingHint } from "../message/Departed";
 import { FoundMessage } from "../message/FoundMessage";
@@ -85,7 +84,7 @@ function SearchForm(props: {
   const { busy, error, onSubmit } = useSubmit(async (values) => {
     const id = values.text("message").trim();
     const key = values.text("fairness_key");
-    const found = id && isFinalized() ? await findMessage(queue, id, key) : undefined;
+    const found = id ? await findMessage(queue, id, key) : undefined;
     // Only a lookup by key has the outcome, so the message's page could not show it.
     onEnded(found?.outcome ? found : undefined);
     if (found && !found.outcome)
@@ -98,7 +97,7 @@ function SearchForm(props: {
     <form ref={form} class="stack card-body" onSubmit={onSubmit}>
       <div class="fields filters">
         <Input name="message" label="ID" />
-        {hasVersion5() && <Input name="job_type" label="Type" />}
+        <Input name="job_type" label="Type" />
         <Input name="payload" label="Payload contains" />
         <Input name="header" label="Header" placeholder="name:value" />
         <Input name="fairness_key" label="Tenant" />
@@ -108,8 +107,7 @@ function SearchForm(props: {
         </button>
       </div>
       <p class="muted small">
-        The ID can be {isFinalized() && "the broker's, an idempotency key or "}a message_id.
-        Browsing changes no job.
+        The ID can be the broker's, an idempotency key or a message_id. Browsing changes no job.
       </p>
       {group.length > 0 && (
         <p class="actions">
@@ -189,9 +187,7 @@ function Row({ running, ...props }: MessageProps & { running?: Schemas["RunningJ
   // Only the history has the error of a message that awaits a retry.
   const details = useApi(
     "/api/tanda/vhosts/{vhost}/queues/{name}/messages/{id}",
-    isFinalized() && message.attempts > 0 && !message.dead_letter?.error
-      ? { ...queue, id: message.id }
-      : null,
+    message.attempts > 0 && !message.dead_letter?.error ? { ...queue, id: message.id } : null,
     { query: { payload_bytes: 0 }, everyMs: 0 },
   );
   const error = lastErrorOf(message, details.data?.history);

@@ -8,7 +8,6 @@ import { PolicyLink, QueueLink } from "../../components/links";
 import { Empty, Loaded, Warnings } from "../../components/status";
 import { Table } from "../../components/Table";
 import { Badge, Prose } from "../../components/values";
-import { hasVersion3, hasVersion4, isFinalized } from "../../state/session";
 import { Bind, bindingColumns, bindingKey } from "../Bindings";
 import { Batches } from "../batch/Batches";
 import { Publish } from "../Publish";
@@ -38,9 +37,8 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
   // Only its own connection may read, bind or delete an exclusive queue.
   const isShared = !queue?.exclusive;
   const mayRead = access?.read && isShared;
-  const hasSchedules =
-    queue?.durable && !queue.auto_delete && !access?.automatic_dead_letter_queue && hasVersion3();
-  const hasBatches = isShared && !access?.automatic_dead_letter_queue && hasVersion4();
+  const hasSchedules = queue?.durable && !queue.auto_delete && !access?.automatic_dead_letter_queue;
+  const hasBatches = isShared && !access?.automatic_dead_letter_queue;
   const tabs = {
     "": "Activity",
     messages: mayRead && "Jobs",
@@ -109,9 +107,7 @@ function Actions({ queue, access }: { queue: QueueInfo; access: QueueAccess }) {
   return (
     <>
       {access.publish_to_queue && isOrdinary && <Publish vhost={vhost} queue={name} />}
-      {access.configure && isFinalized() && (
-        <PauseOrResume queue={queue} isPaused={queue.state === "paused"} />
-      )}
+      {access.configure && <PauseOrResume queue={queue} isPaused={queue.state === "paused"} />}
       {access.read && !exclusive && <Purge queue={queue} />}
       {access.configure && isOrdinary && !exclusive && <Delete queue={queue} />}
     </>

@@ -10,7 +10,6 @@ import { type Plan, PlannedAction } from "../../components/PlannedAction";
 import { Loaded } from "../../components/status";
 import { Table } from "../../components/Table";
 import { Badge, Facts, Link, Pairs, Prose } from "../../components/values";
-import { isFinalized } from "../../state/session";
 import { Losses } from "../Losses";
 import { SettingField } from "./SettingField";
 import { byGroup, readChanges, type Spec, shownName, toText } from "./settingValues";
@@ -73,11 +72,7 @@ function Group({ access, ...props }: GroupProps & { access?: Schemas["Access"] }
     (it) => !it.fixed && (it.type === "script" ? access?.scripts : access?.configure),
   );
   return (
-    <Card
-      title={title}
-      aside={isFinalized() && editable.length > 0 && <Edit {...props} specs={editable} />}
-      flush
-    >
+    <Card title={title} aside={editable.length > 0 && <Edit {...props} specs={editable} />} flush>
       <Table
         rows={specs}
         rowKey={(it) => it.name}

@@ -12,7 +12,6 @@ import { Loaded, Notice } from "../../components/status";
 import { Badge, Stat } from "../../components/values";
 import * as format from "../../format";
 import { href } from "../../state/route";
-import { hasVersion3, hasVersion4, hasVersion5, isFinalized } from "../../state/session";
 import { useAccess } from "../queue/access";
 import { JobAction } from "../queue/JobAction";
 import { REMOVAL } from "../queue/jobs";
@@ -48,7 +47,7 @@ export function Tenant({ queue, name }: { queue: QueueId; name: string }) {
   const { pause, cooldown } = tenant?.control ?? {};
   const actions = (
     <>
-      {name && hasVersion4() && <a href={href("tenants", queue.vhost, name)}>Show in all queues</a>}
+      {name && <a href={href("tenants", queue.vhost, name)}>Show in all queues</a>}
       {read && Boolean(oldest.data?.length) && <Remove queue={queue} tenant={name} />}
       {access?.configure && tenant && (
         <>
@@ -64,7 +63,7 @@ export function Tenant({ queue, name }: { queue: QueueId; name: string }) {
       title={name || "Jobs without a tenant"}
       parent={[queue.name, "queues", queue.vhost, queue.name]}
       subtitle={<Traits tenant={tenant} />}
-      actions={isFinalized() && actions}
+      actions={actions}
     >
       <QueueAttention
         queue={queue}
@@ -85,10 +84,8 @@ export function Tenant({ queue, name }: { queue: QueueId; name: string }) {
       {access && !inspected && (
         <p class="muted">A tenant's metrics need the configure permission or the monitoring tag.</p>
       )}
-      {(inspected || read) && hasVersion5() && (
-        <Waits vhost={queue.vhost} queue={queue.name} tenant={name} />
-      )}
-      {read && hasVersion3() && <DeadLetters queue={queue} tenant={name} />}
+      {(inspected || read) && <Waits vhost={queue.vhost} queue={queue.name} tenant={name} />}
+      {read && <DeadLetters queue={queue} tenant={name} />}
       {read && <TenantMessages queue={queue} tenant={name} from={leased} kind="leased" />}
       {read && <TenantMessages queue={queue} tenant={name} from={oldest} kind="waiting" />}
       {access && !access.read && <p class="muted">A tenant's jobs need the read permission.</p>}

@@ -8,7 +8,6 @@ import { type Column, Table } from "../../components/Table";
 import { Count, Link } from "../../components/values";
 import * as format from "../../format";
 import { setFilters, useFilters } from "../../state/route";
-import { hasVersion5 } from "../../state/session";
 import { TenantSearch, useVhosts } from "./TenantSearch";
 
 type Tenant = Schemas["ListedTenant"];
@@ -25,13 +24,7 @@ export function TenantList() {
       subtitle={vhost && `Virtual host ${vhost}${hint}`}
       actions={<TenantSearch />}
     >
-      {hasVersion5() ? (
-        vhost && <Top vhost={vhost} />
-      ) : (
-        <Empty icon="tenant" title="Enter a tenant's exact name">
-          The list of tenants appears once the upgrade of the cluster is complete.
-        </Empty>
-      )}
+      {vhost && <Top vhost={vhost} />}
     </Page>
   );
 }

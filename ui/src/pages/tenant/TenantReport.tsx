@@ -8,7 +8,6 @@ import { Empty, Loaded } from "../../components/status";
 import { type Column, Table } from "../../components/Table";
 import { Badge, Count, Stat } from "../../components/values";
 import * as format from "../../format";
-import { hasVersion5 } from "../../state/session";
 import { OverrideTable } from "../ThrottleOverrides";
 import { sum } from "./controls";
 import { JobSearch } from "./JobSearch";
@@ -51,7 +50,7 @@ function Contents({ report }: { report: Report }) {
           <Stat key={field} label={label} value={format.count(sum(used.map((it) => it[field])))} />
         ))}
       </div>
-      {hasVersion5() && <Waits vhost={vhost} tenant={key} />}
+      <Waits vhost={vhost} tenant={key} />
       <JobSearch vhost={vhost} tenant={key} />
       {used.slice(0, DETAILS_MAX).map((it) => (
         <QueueDetails key={it.name} vhost={vhost} tenant={key} row={it} />

@@ -31,6 +31,7 @@ pub(super) struct Snapshot {
     pub(super) vhosts: BTreeMap<String, (VhostId, VhostMetadata)>,
     /// Only those of the virtual host that is pruned.
     pub(super) implicit_exchanges: Vec<String>,
+    cluster_version: u16,
     pub(super) is_replicated: bool,
 }
 
@@ -47,6 +48,7 @@ impl Snapshot {
         Ok(Self {
             contents: Contents::read(client, &infos).await?,
             export: export(client, &principals, config).await?,
+            cluster_version: client.cluster_version(),
             is_replicated: client.is_replicated(),
             users: Arc::clone(&principals.users),
             implicit_exchanges: match pruned_vhost {
@@ -63,6 +65,7 @@ impl Snapshot {
     /// An engine in memory with these definitions. This blocks.
     pub(super) fn copy(&self, config: &Config) -> Result<DryRun, String> {
         let mut copy = DryRun::copy_of(config, &self.export)?;
+        copy.cluster_version = self.cluster_version;
         copy.is_replicated = self.is_replicated;
         for name in self.vhosts.keys() {
             if let Ok(vhost) = copy.vhost(name) {

@@ -6,15 +6,14 @@
 use std::collections::BTreeMap;
 
 use tanda_model::{
-    Feature, PolicyKind, VhostId,
-    manage::policy::{PolicyEntry, SCOPE_PARAMETERS_MAX},
+    PolicyKind, VhostId,
+    manage::policy::{PolicyEntry, SCOPE_PARAMETERS_MAX, SetPolicies},
 };
 use tanda_runtime::client::ClientError;
 
 use super::{
     reach::RabbitVersion,
     scope::{LIMIT_KEYS, Scope},
-    store,
 };
 use crate::{
     admin::Admin,
@@ -168,38 +167,25 @@ impl<'a> PolicyImport<'a> {
 
     /// Stores the remaining changes, and returns those that the broker accepted.
     pub(in crate::definitions) async fn store(
-        mut self,
+        self,
         client: &mut impl Admin,
         vhost: VhostId,
     ) -> Result<Vec<PolicyEntry>, ClientError> {
-        let one_by_one = !client.supports(Feature::PolicyEntries) && self.is_safe_in_order();
+        if self.changes.is_empty() {
+            return Ok(Vec::new());
+        }
+        let entries = self.changes.iter().map(|it| it.entry.clone()).collect();
+        let result = client.ask(SetPolicies { vhost, entries }).await?;
         let mut accepted = Vec::new();
-        while !self.changes.is_empty() {
-            let count = if one_by_one { 1 } else { self.changes.len() };
-            let batch: Vec<_> = self.changes.drain(..count).collect();
-            let entries = batch.iter().map(|it| it.entry.clone()).collect();
-            let result = store::set(client, vhost, entries).await?;
-            for it in batch {
-                if let Err(error) = &result {
-                    self.report.refused.add(&it.label, &error.text);
-                    self.withhold_for(&it.label, &it.scope);
-                } else {
-                    it.count_in(self.report);
-                    accepted.push(it.entry);
-                }
+        for it in self.changes {
+            if let Err(error) = &result {
+                self.report.refused.add(&it.label, &error.text);
+            } else {
+                it.count_in(self.report);
+                accepted.push(it.entry);
             }
         }
         Ok(accepted)
-    }
-
-    /// Whether storing the changes one by one takes each object straight to its final policies.
-    fn is_safe_in_order(&self) -> bool {
-        let mut pairs = self
-            .changes
-            .iter()
-            .flat_map(|a| self.changes.iter().map(move |b| (a, b)));
-        self.changes.iter().all(|it| it.former.is_none())
-            && pairs.all(|(a, b)| a.scope.kind == b.scope.kind || !a.scope.may_overlap(&b.scope))
     }
 
     fn take_dependents(&mut self, label: &str, refused: &Scope) -> Vec<Change> {

@@ -1,9 +1,9 @@
-//! Reads and writes policies with the requests that the cluster's version allows.
+//! Prepares a policy for storing.
 
 use tanda_model::{
-    Feature, TopologyCode, TopologyError, VhostId,
-    manage::policy::{PolicyEntry, SetPolicies, SetPolicy},
-    settings::{KeyTable, NEEDS_FINALIZE, Values},
+    CLUSTER_VERSION, VhostId,
+    manage::policy::PolicyEntry,
+    settings::{KeyTable, Values},
 };
 use tanda_runtime::client::ClientError;
 
@@ -18,8 +18,8 @@ pub(crate) async fn convert_keys(
     vhost: VhostId,
     entry: &mut PolicyEntry,
 ) -> Result<Result<(), String>, ClientError> {
-    let (given, version) = (entry.policy.definition.clone(), client.cluster_version());
-    let convert = |current: Values| KeyTable::Policy(&given).stored(&current, version);
+    let given = entry.policy.definition.clone();
+    let convert = |current: Values| KeyTable::Policy(&given).stored(&current, CLUSTER_VERSION);
     if convert(Values::default()).is_ok_and(|it| it == given) {
         return Ok(Ok(()));
     }
@@ -31,7 +31,7 @@ pub(crate) async fn convert_keys(
         .map_err(|it| entry.policy.invalid(entry.kind, it.problem).text))
 }
 
-/// Checks that every node can read a policy, and that its scripts compile.
+/// Checks that the scripts of a policy compile.
 ///
 /// # Errors
 /// If the broker does not reply.
@@ -42,57 +42,6 @@ pub(crate) async fn check(
 ) -> Result<Result<(), String>, ClientError> {
     let policy = &entry.policy;
     let values = settings::of_policy(&policy.definition);
-    let outcome = if !client.supports(Feature::AllSettings) && policy.needs_settings_version() {
-        let keys: Vec<_> = values.iter().map(|(setting, _)| setting.name()).collect();
-        let (keys, objects) = (keys.join(", "), policy.apply_to.name());
-        Err(format!(
-            "setting {keys} with apply-to {objects} {NEEDS_FINALIZE}"
-        ))
-    } else {
-        settings::check_scripts(client, vhost, &values).await?
-    };
+    let outcome = settings::check_scripts(client, vhost, &values).await?;
     Ok(outcome.map_err(|problem| policy.invalid(entry.kind, problem).text))
-}
-
-/// Stores all of the [checked](check) policies or none, and returns whether one is new.
-///
-/// # Errors
-/// If the broker does not reply.
-pub(crate) async fn set(
-    client: &mut impl Admin,
-    vhost: VhostId,
-    entries: Vec<PolicyEntry>,
-) -> Result<Result<bool, TopologyError>, ClientError> {
-    if client.supports(Feature::PolicyEntries) {
-        return client.ask(SetPolicies { vhost, entries }).await;
-    }
-    let feature = match <[_; 1]>::try_from(entries) {
-        Ok(
-            [
-                PolicyEntry {
-                    kind,
-                    policy,
-                    queue_types: None,
-                },
-            ],
-        ) => {
-            return client
-                .ask(SetPolicy {
-                    vhost,
-                    kind,
-                    policy,
-                })
-                .await;
-        }
-        Ok(_) => "limit a policy to some queue types",
-        Err(_) => "change these policies together",
-    };
-    let text = format!(
-        "the cluster cannot {feature} until its upgrade is complete; run `tanda cluster finalize` \
-         first"
-    );
-    Ok(Err(TopologyError {
-        code: TopologyCode::PreconditionFailed,
-        text,
-    }))
 }

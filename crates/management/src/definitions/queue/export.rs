@@ -4,7 +4,9 @@ use tanda_api::definitions::Queue;
 use tanda_model::{
     DeclareQueue, Defaults,
     policy::arguments::queue_text,
-    settings::{DefaultValue, KeyValue, Presets, QueueDefinition, QueueType, Setting, Values},
+    settings::{
+        DefaultValue, KeyValue, Presets, QueueDefinition, QueueType, Resolver, Setting, Values,
+    },
 };
 
 use super::TYPE_ARGUMENT;
@@ -40,11 +42,15 @@ impl QueueExport<'_> {
         if own.queue_type != QueueType::Fila || !own.args.is_empty() {
             return None;
         }
-        QueueDefinition {
-            dead_letter_values: Values::default(),
-            ..own.clone()
+        let behaviour = |it: &QueueDefinition| {
+            let ordering = Resolver::new(it, None, self.defaults).ordering();
+            let lifetime = (it.durable, it.exclusive, it.auto_delete, it.is_paired);
+            (it.resolve(self.defaults), ordering, lifetime)
+        };
+        let described = QueueDefinition::of_fila(&own.to_config(&own.resolve(self.defaults)));
+        if behaviour(&described) != behaviour(own) {
+            return None;
         }
-        .to_legacy(self.defaults)?;
         let spec = fila::spec(String::new(), fila::export(own)).ok()?;
         let created = QueueDefinition::of_fila(&spec.resolve(self.defaults));
         Some(Queue {

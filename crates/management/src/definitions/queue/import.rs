@@ -1,10 +1,10 @@
 //! Creates the queue of an entry, or compares the entry with the existing queue.
 
 use tanda_model::{
-    CreateQueueError, DeclareQueue, Feature, QueueSpec, VhostId,
+    CLUSTER_VERSION, CreateQueueError, DeclareQueue, QueueSpec, VhostId,
     admin::admin_call,
     manage::settings::{ChangeSettings, ImportQueue, QueueOrigin},
-    settings::{KeyTable, NEEDS_FINALIZE, QueueDefinition, Values},
+    settings::QueueDefinition,
 };
 use tanda_runtime::client::ClientError;
 
@@ -30,9 +30,6 @@ impl<T: Admin> QueueImport<'_, T> {
         let Queue { name, settings, .. } = self.queue;
         if settings.is_empty() {
             return self.create().await;
-        }
-        if !self.target.supports(Feature::AllSettings) {
-            return Ok(invalid(format!("an entry with settings {NEEDS_FINALIZE}")));
         }
         if let Some(request) = self.request() {
             match self.target.ask(request).await? {
@@ -62,11 +59,10 @@ impl<T: Admin> QueueImport<'_, T> {
         Ok(outcome)
     }
 
-    /// Without this request, a queue gets its settings after its creation.
+    /// `None` for an automatic dead-letter queue, which only its source can create.
     fn request(&self) -> Option<ImportQueue> {
         let vhost = self.vhost;
         let origin = match &self.queue.creation {
-            _ if !self.target.supports(Feature::QueueImport) => return None,
             Creation::Automatic => return None,
             Creation::Declared(it) => QueueOrigin::Declared(Box::new(DeclareQueue {
                 vhost,
@@ -85,18 +81,10 @@ impl<T: Admin> QueueImport<'_, T> {
         let (vhost, queue) = (self.vhost, self.queue);
         Ok(match &queue.creation {
             Creation::Declared(it) => {
-                let mut spec = DeclareQueue {
+                let spec = DeclareQueue {
                     vhost,
                     ..it.clone()
                 };
-                // A leader of an earlier release does not convert keys.
-                if !self.target.supports(Feature::KeySyntax) {
-                    let version = self.target.cluster_version();
-                    match KeyTable::Arguments(&it.args).stored(&Values::default(), version) {
-                        Ok(args) => spec.args = args,
-                        Err(error) => return Ok(invalid(error.problem)),
-                    }
-                }
                 let declared = self.target.ask(admin_call::DeclareQueue { spec }).await?;
                 declared.map(drop).map_err(Refusal::from)
             }
@@ -138,8 +126,7 @@ impl<T: Admin> QueueImport<'_, T> {
                 "the queue was deleted during the import".to_owned(),
             ));
         };
-        let version = self.target.cluster_version();
-        let missing = match queue.settings.missing_in(&source, is_new, version) {
+        let missing = match queue.settings.missing_in(&source, is_new, CLUSTER_VERSION) {
             Ok(it) => it,
             Err(error) => return Ok(invalid(error.problem)),
         };

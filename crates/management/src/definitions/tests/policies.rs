@@ -151,23 +151,6 @@ fn a_restart_does_not_change_the_reach_of_a_stored_policy() {
 }
 
 #[test]
-fn a_cluster_of_version_1_imports_only_what_is_safe_one_by_one() {
-    let mut broker = broker();
-    broker.cluster_version = 1;
-    let mut import = |policies| import_into(&mut broker, &json!({"policies": policies}), None);
-    let report = import([policy("all", "", 0), policy("keep", "^a", 1)]);
-    assert_eq!(changed(&report), ["keep", "all"]);
-    let report = import([policy("all", "^b", 0), policy("keep", "^c", 1)]);
-    assert_says(&report.refused.lines(), &["tanda cluster finalize"; 2]);
-    let limited = with(policy("high", "", 3), "queue-types", json!(["quorum"]));
-    let report = import([policy("low", "", 2), limited]);
-    assert_says(
-        &report.refused.lines(),
-        &["tanda cluster finalize", "take the place"],
-    );
-}
-
-#[test]
 fn a_restart_with_another_compatibility_keeps_the_reach_of_loaded_policies() {
     let rabbitmq = Some(crate::definitions::RabbitVersion::V4);
     let entry = with(

@@ -1,13 +1,6 @@
-use std::{
-    pin::pin,
-    task::{Context, Poll, Waker},
-};
-
 use serde_json::json;
-use tanda_model::{Defaults, VhostId};
 
 use super::{assert_says, broker, import, import_into};
-use crate::settings;
 
 #[test]
 fn refused_settings_leave_no_queue_and_change_none() {
@@ -65,47 +58,4 @@ fn a_refused_script_or_dead_letter_queue_withholds_limits() {
             "dead-letter route",
         ],
     );
-}
-
-#[test]
-fn cluster_version_1_refuses_new_settings_and_reports_the_old_ones() {
-    let mut broker = broker();
-    broker.cluster_version = 1;
-    let document = json!({
-        "queues": [
-            {"name": "fila", "fila": {"visibility_timeout_ms": 7}},
-            {"name": "classic", "arguments": {"x-max-length": 9, "x-max-priority": 2}},
-            {"name": "new", "settings": {"max-length": 1}},
-        ],
-        "policies": [
-            {"name": "a", "pattern": "", "definition": {"message-ttl": 5, "ordering-key": "k"}},
-            {"name": "b", "pattern": "", "definition": {"max-attempts": 5}},
-            {"name": "c", "pattern": "", "apply-to": "fila_queues", "definition": {"expires": 5}},
-        ],
-    });
-    assert_says(
-        &import_into(&mut broker, &document, None).refused.lines(),
-        &["cluster finalize"; 3],
-    );
-    let cap = json!({
-        "operator_policies": [{"name": "o", "pattern": "", "definition": {"max-length": 3}}],
-    });
-    assert_says(&import_into(&mut broker, &cap, None).refused.lines(), &[]);
-    let defaults = Defaults::default();
-    for name in ["fila", "fila.dlq", "classic"] {
-        let [old, new] = [1, 2].map(|version| {
-            broker.cluster_version = version;
-            let report = pin!(settings::report(
-                &mut broker,
-                VhostId::DEFAULT,
-                name,
-                &defaults
-            ));
-            let Poll::Ready(report) = report.poll(&mut Context::from_waker(Waker::noop())) else {
-                panic!("a dry run never waits");
-            };
-            report.unwrap().unwrap().effective
-        });
-        assert_eq!(old, new, "{name}");
-    }
 }

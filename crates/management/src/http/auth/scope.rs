@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use serde::Deserialize;
 use tanda_api::event::Event;
 use tanda_model::{
-    Caller, Feature, Grant, Millis, Permission as Granted, Subject, TopologyError, VhostId,
+    Caller, Grant, Millis, Permission as Granted, Subject, TopologyError, VhostId,
     manage::{monitor::SampleQueue, settings::ShowCreator},
 };
 use tanda_runtime::login::users::KeyIdentity;
@@ -121,8 +121,7 @@ impl Scope {
             return Ok(());
         }
         let name = queue.to_owned();
-        if client.supports(Feature::QueueCreator)
-            && let Some(creator) = client.ask(ShowCreator { vhost, name }).await?
+        if let Some(creator) = client.ask(ShowCreator { vhost, name }).await?
             && principal.subject() == Some(creator)
         {
             return Ok(());

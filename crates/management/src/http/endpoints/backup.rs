@@ -17,7 +17,6 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use hyper::body::Frame;
-use tanda_model::Feature;
 use tanda_node::StreamWriter;
 use tanda_runtime::recovery::backup::Backup;
 use tokio::{
@@ -28,7 +27,6 @@ use tokio::{
 
 use crate::blocking;
 use crate::http::auth::AuthContext;
-use crate::http::cluster;
 use crate::http::protocol::Problem;
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
@@ -56,10 +54,7 @@ async fn backup(state: Api, auth: AuthContext) -> Result<Response, Problem> {
             "try again once that is resolved",
         )
     })?;
-    // Until an upgrade is finalized, the earlier release must be able to restore the backup.
-    if cluster::view(&state).is_none_or(|it| it.supports(Feature::BackupClock)) {
-        source.add_clock(&state.clock);
-    }
+    source.add_clock(&state.clock);
     auth.audit_success("backup", "");
     let (pieces, receiver) = channel(AHEAD);
     let runtime = Handle::current();

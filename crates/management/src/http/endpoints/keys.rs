@@ -22,7 +22,6 @@ use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{
     Answer, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, bad, no_key, object, text,
 };
-use crate::http::queries::vhosts;
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
 
@@ -119,7 +118,6 @@ async fn create(
     };
     let vhost = optional(request.vhost, "vhost must be a virtual host's name")?;
     let created = if let Some(vhost) = vhost.clone() {
-        vhosts::require_scopes(&state, "bind a key to a virtual host")?;
         let new = Box::new(new);
         state
             .client

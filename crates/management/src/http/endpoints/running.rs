@@ -15,7 +15,6 @@ use crate::http::state::Api;
 use crate::http::views::{
     clients::Clients,
     queue_lists::{self, Collected, QueueLists},
-    times,
 };
 
 const PARAMETERS: &[Parameter] = &[
@@ -38,7 +37,6 @@ async fn list(state: Api, auth: AuthContext, query: RawQuery) -> Answer<RunningJ
     let limit = queue_lists::limit(&query)?;
     let (vhost, queue) = (query.text("vhost"), query.text("queue"));
     let lists = QueueLists::open(&state, &auth, "ListRunning", vhost, queue).await?;
-    times::require(&state, "the list of running jobs")?;
     let request = |from| SampleRunning {
         from,
         scope: lists.scope.clone(),

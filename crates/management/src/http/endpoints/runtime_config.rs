@@ -37,7 +37,6 @@ async fn unset(
         "UnsetConfig",
         name,
     )?;
-    vhosts::require_scopes(&state, "remove runtime configuration")?;
     let vhost = vhosts::id_of(&state, name).await?;
     let removed = state.client.ask(UnsetConfig { vhost, key }).await?;
     removed.ok().ok_or_else(Problem::storage_full)?;

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use tanda_api::event::{Event, EventKind};
 use tanda_api::schedule::{self as api, Schedule, SchedulePage, ScheduleRun};
 use tanda_model::{
-    AdminCall, Feature, Millis, PublishError, VhostId,
+    AdminCall, Millis, PublishError, VhostId,
     manage::schedules::{
         ListSchedules, OnSchedule, PAGE_SCHEDULES_MAX, RunSchedule, ScheduleAction, ScheduleError,
         ScheduleReport, SetOutcome, SetSchedule,
@@ -97,13 +97,8 @@ async fn list(
         limit: limit.unwrap_or(PAGE_SCHEDULES_DEFAULT),
     };
     let (page, now) = (target.ask(request).await?, state.clock.wall_now());
-    let is_finalized = state.client.supports(Feature::CronBothDays);
     let page = blocking::run(move || SchedulePage {
-        schedules: page
-            .schedules
-            .iter()
-            .map(|it| describe(it, now, is_finalized))
-            .collect(),
+        schedules: page.schedules.iter().map(|it| describe(it, now)).collect(),
         next_cursor: page.next,
         total: page.total,
     });
@@ -114,10 +109,7 @@ async fn show(state: Api, auth: AuthContext, path: Params) -> Answer<Schedule> {
     let target = Target::open(&state, auth, "ShowSchedule", path.0, may_read).await?;
     let report = target.ask(target.action(ScheduleAction::Show)).await?;
     let now = state.clock.wall_now();
-    let is_finalized = state.client.supports(Feature::CronBothDays);
-    Ok(Json(
-        blocking::run(move || describe(&report, now, is_finalized)).await?,
-    ))
+    Ok(Json(blocking::run(move || describe(&report, now)).await?))
 }
 
 async fn set(
@@ -131,16 +123,7 @@ async fn set(
     no_query(query)?;
     let name = target.name.clone();
     let new = blocking::run(move || NewSchedule::parse(&name, object(&body)?).map_err(bad));
-    let mut new = new.await??;
-    let is_finalized = state.client.supports(Feature::CronBothDays);
-    if !is_finalized {
-        // An older leader cannot decode the rule.
-        new.spec.rule.downgrade();
-        // Without `keeps_weight`, this may be a schedule that names none and was sent back.
-        if new.spec.message.weight == 1 {
-            new.spec.message.weight = 0;
-        }
-    }
+    let new = new.await??;
     let request = SetSchedule {
         vhost: target.vhost,
         queue: target.queue.clone(),
@@ -156,7 +139,7 @@ async fn set(
     let now = state.clock.wall_now();
     Ok((
         status,
-        Json(blocking::run(move || describe(&report, now, is_finalized)).await?),
+        Json(blocking::run(move || describe(&report, now)).await?),
     ))
 }
 
@@ -227,10 +210,6 @@ impl<'a> Target<'a> {
             .unwrap_or_else(|| auth.default_vhost().to_owned());
         let scope = Scope::new(auth, action, &vhost, &path.queue);
         let vhost = scope.open(state, |_| check(&scope, &path.queue)).await?;
-        // An older leader cannot decode the requests.
-        if !state.client.supports(Feature::Schedules) {
-            return Err(needs_finalize());
-        }
         Ok(Self {
             state,
             scope,
@@ -288,7 +267,8 @@ impl<'a> Target<'a> {
                 format!("the queue {queue:?} has no schedule named {name:?}"),
                 "`tanda schedule list` shows a queue's schedules",
             ),
-            ScheduleError::NeedsFinalize => needs_finalize(),
+            // No engine returns this.
+            ScheduleError::NeedsFinalize => Problem::stopped(),
             ScheduleError::TooMany => Problem::new(
                 StatusCode::TOO_MANY_REQUESTS,
                 "too_many_schedules",
@@ -318,15 +298,9 @@ impl<'a> Target<'a> {
     }
 }
 
-fn needs_finalize() -> Problem {
-    Problem::needs_version("a schedule", Feature::Schedules.version())
-}
-
 /// Searches the calendar, so this needs a thread that may block.
-fn describe(report: &ScheduleReport, now: Millis, is_finalized: bool) -> Schedule {
-    let mut spec = to_json(report);
-    // An older node would refuse the field in a schedule that is sent back.
-    spec.message.keeps_weight &= is_finalized;
+fn describe(report: &ScheduleReport, now: Millis) -> Schedule {
+    let spec = to_json(report);
     let progress = report.progress;
     let passed = Millis(progress.next.0.saturating_sub(1)).max(progress.cursor);
     let times = report.spec.times_after(&report.name, now.max(passed));

@@ -1,7 +1,7 @@
 //! Checks scripts without storing them.
 
 use tanda_api::queue::{CheckScripts, ScriptsChecked};
-use tanda_model::{Feature, VhostId, admin::admin_call};
+use tanda_model::{VhostId, admin::admin_call};
 
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
@@ -31,9 +31,6 @@ async fn check_scripts(
     let vhost = if auth.principal.can_set_scripts() {
         auth.principal.bound_vhost().map(|it| it.id)
     } else {
-        // Before this version, every check reads the configuration.
-        let has_scopes = state.client.supports(Feature::VhostScopes);
-        auth.check(has_scopes, "CheckScripts", "")?;
         Some(NO_VHOST)
     };
     let outcome = if let Some(vhost) = vhost {

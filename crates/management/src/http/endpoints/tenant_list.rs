@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use axum::extract::{Path, RawQuery};
 use tanda_api::times::{ListedTenant, TenantList};
-use tanda_model::Feature;
 use tanda_model::manage::{
     times::{QueueRows, TenantOrder, TenantRow},
     work::{SampleResets, SampleTenants},
@@ -59,7 +58,6 @@ async fn list(
     let vhost = vhost.map_or_else(|| auth.default_vhost().to_owned(), |it| it.0);
     let queue = query.text("queue");
     let lists = QueueLists::open(&state, &auth, "ListTenants", Some(&vhost), queue).await?;
-    times::require(&state, "the list of tenants")?;
     let request = |from| SampleTenants {
         from,
         scope: lists.scope.clone(),
@@ -80,17 +78,12 @@ async fn list(
         uncounted.map(|it| &*it.name),
         "has not counted the deliveries of every tenant",
     ));
-    let age_ms = if state.client.supports(Feature::TenantSearches) {
-        let request = |from| SampleResets {
-            from,
-            scope: lists.scope.clone(),
-        };
-        let resets = lists.collect(request).await?.queues;
-        resets.into_iter().flat_map(|it| it.rows).min()
-    } else {
-        let rows = queues.iter().flat_map(|it| &it.rows);
-        rows.map(|it| it.age_ms).filter(|it| *it > 0).min()
+    let request = |from| SampleResets {
+        from,
+        scope: lists.scope.clone(),
     };
+    let resets = lists.collect(request).await?.queues;
+    let age_ms = resets.into_iter().flat_map(|it| it.rows).min();
     let mut tenants = blocking::run(move || merge(queues, order)).await?;
     let omitted = tenants.len().saturating_sub(limit) as u64;
     tenants.truncate(limit);

@@ -7,7 +7,7 @@ use axum::{
 use tanda_api::event::{Event, EventChange, EventKind};
 use tanda_api::throttle::{SetThrottleLimits, ThrottleLimitsChanged, ThrottleOverrideList};
 use tanda_model::{
-    Feature, ThrottleLimit, ThrottleSummary,
+    ThrottleLimit, ThrottleSummary,
     manage::policy::{SetThrottleOverride, ThrottleOverride},
 };
 use tanda_session::{Permits, login::Permission};
@@ -79,16 +79,6 @@ async fn set(
         && (!state.config.throttles_require_permission || may_name(&auth, name, &throttle));
     auth.check(may_set, ACTION, &audit_name(name, &throttle))?;
     let mut entry = overrides::parse(name, &throttle, object(&body)?).map_err(bad)?;
-    let feature = match entry.counts {
-        None => Feature::ThrottleOverrides,
-        Some(_) => Feature::ThrottleUnits,
-    };
-    if !state.client.supports(feature) {
-        return Err(Problem::needs_version(
-            "an override of a throttle",
-            feature.version(),
-        ));
-    }
     let vhost = VhostOverrides {
         client: &state.client,
         id: vhosts::id_of(&state, name).await?,
@@ -98,9 +88,7 @@ async fn set(
         true => None,
         false => Some(find_target(vhost, &entry).await?),
     };
-    if state.client.supports(Feature::ThrottleUnits) {
-        entry.counts = target.as_ref().map(|it| it.counts);
-    }
+    entry.counts = target.as_ref().map(|it| it.counts);
     let request = SetThrottleOverride {
         vhost: vhost.id,
         entry: entry.clone(),

@@ -4,14 +4,13 @@
 use axum::extract::{Path, RawQuery};
 use tanda_api::throttle::{Bucket, LimitUsage, ScopedThrottle, ThrottleList, ThrottleState};
 use tanda_model::{
-    BucketStats, Feature, ThrottleName, ThrottleSummary, VhostInfo,
+    BucketStats, ThrottleName, ThrottleSummary, VhostInfo,
     admin::admin_call,
     manage::throttles::{ListThrottles, ReadOverriddenBuckets},
 };
 
 use crate::definitions::overrides::limit_json;
 use crate::http::auth::AuthContext;
-use crate::http::cluster;
 use crate::http::peers::Missing;
 use crate::http::protocol::{Json, Problem, Query, no_vhost};
 use crate::http::route_table::Routes;
@@ -93,9 +92,6 @@ async fn show(
     };
     let query = Query::read(query.as_deref())?;
     let vhost = query.text("vhost").map(id_of).transpose()?;
-    // Before version 2, all throttles are broker-wide and the leader may know no qualified names.
-    let vhost =
-        vhost.filter(|_| cluster::view(&state).is_none_or(|it| it.supports(Feature::VhostScopes)));
     let request = admin_call::ThrottleStats {
         name: match auth.principal.bound_vhost().map(|it| it.id) {
             None => ThrottleName { name: &name, vhost }.to_string(),

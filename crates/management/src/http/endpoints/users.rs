@@ -24,6 +24,7 @@ use tanda_runtime::{
 };
 use tanda_session::login::{Login, LoginError, Password, Proof};
 
+use crate::admin::Admin;
 use crate::http::access::{
     quotas,
     users::{find, users},
@@ -152,6 +153,7 @@ async fn put(
     {
         password = PasswordChange::Keep;
     }
+    state.client.check_password(&password)?;
     if before.is_none() && password == PasswordChange::Keep && !body.password_hash.is_absent() {
         return Err(bad(format!(
             "a new user needs a \"password\" or a real \"password_hash\", not {HIDDEN_HASH:?}; \

@@ -12,7 +12,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use tanda_api::overview::Sample;
 use tanda_model::{
-    Feature, GroupId, Millis, NodeId, QueueId, VhostId,
+    GroupId, Millis, NodeId, QueueId, VhostId,
     manage::monitor::{Counter, QueueSample, ReadBroker, SampleQueues},
 };
 use tanda_runtime::client::{ClientError, LocalClient};
@@ -51,8 +51,6 @@ pub(super) struct Round {
     pub(super) interval_ms: u64,
     /// The groups whose slices have all arrived. A queue of another group is unknown, not deleted.
     pub(super) complete_groups: BTreeSet<GroupId>,
-    /// Otherwise the samples' outcomes are unknown, not zero.
-    pub(super) has_outcomes: bool,
     /// The queues so far.
     pub(super) queues: usize,
 }
@@ -108,7 +106,6 @@ impl Sampler {
                 started_at: monitor.deps.clock.now(),
                 previous_started_at: self.round.started_at,
                 interval_ms,
-                has_outcomes: monitor.deps.client.supports(Feature::WorkStats),
                 ..Round::default()
             };
             let scan = QueueScan::begin(&monitor.deps.client).await;
@@ -158,9 +155,8 @@ impl Sampler {
         group: GroupId,
         from: u32,
     ) -> Result<(SampledSlice, Option<u32>), ClientError> {
-        let (deps, view) = (&self.monitor.deps, scan.view.as_deref());
-        let has_changes = view.is_some_and(|it| it.supports(Feature::SampleChanges));
-        let (next, (queues, unchanged)) = if has_changes {
+        let deps = &self.monitor.deps;
+        let (next, (queues, unchanged)) = if scan.view.is_some() {
             let copy = self.copies.entry(group).or_default();
             let reply = scan.slice(group, copy.request(from)).await?;
             let (next, samples) = (reply.next, copy.on_reply(from, reply));

@@ -4,8 +4,6 @@
 use std::{sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
-use tanda_model::Feature;
-use tanda_runtime::config::Compatibility;
 use tokio::time::sleep;
 
 use super::{Call, Nodes};
@@ -28,16 +26,8 @@ pub(crate) async fn run(state: Arc<ApiState>) {
 }
 
 async fn compare(state: &ApiState) -> Option<String> {
-    let view = cluster::view(state).filter(|it| !it.nodes.is_empty())?;
+    cluster::view(state).filter(|it| !it.nodes.is_empty())?;
     let own = state.config.compatibility.name();
-    if !view.supports(Feature::NodeCalls) {
-        return (state.config.compatibility != Compatibility::Tanda).then(|| {
-            format!(
-                "compatibility = {own} does not apply to nodes of release 0.1.1, and may refuse \
-                 new queues and policies; upgrade every node and run `tanda cluster finalize`"
-            )
-        });
-    }
     let replies = Nodes::All
         .ask(state, ReadCompatibility {})
         .await

@@ -8,7 +8,7 @@ use axum::{
 };
 use tanda_api::partial::{HEADER, MissingNode, MissingReason};
 use tanda_model::{GroupId, NodeId};
-use tanda_runtime::cluster::rpc::{CallError, Rpc};
+use tanda_runtime::cluster::rpc::CallError;
 
 use crate::collections;
 use crate::http::cluster;
@@ -26,17 +26,6 @@ pub(crate) struct Missing {
 }
 
 impl Missing {
-    /// All other nodes if the cluster's version has no calls, and otherwise none.
-    pub(crate) fn until_finalized(state: &ApiState) -> Self {
-        let mut missing = Self::default();
-        if let Some(view) = cluster::view(state).filter(|it| !Rpc::is_supported(it)) {
-            for node in view.nodes.iter().filter(|it| Some(it.id) != view.own_id) {
-                missing.add(node.id, &CallError::NotFinalized);
-            }
-        }
-        missing
-    }
-
     /// The data groups that have no leader, which a request to all groups leaves out. Call it
     /// before and after that request.
     pub(crate) fn leaderless_groups(state: &ApiState) -> Self {
@@ -49,13 +38,10 @@ impl Missing {
     }
 
     pub(super) fn add(&mut self, node: NodeId, error: &CallError) {
-        let (reason, message) = match error {
-            CallError::Unreachable => (MissingReason::Unreachable, "did not answer".to_owned()),
-            CallError::NotFinalized => (
-                MissingReason::NotFinalized,
-                "cannot be asked until `tanda cluster finalize` completes the upgrade".to_owned(),
-            ),
-            CallError::Failed(text) => (MissingReason::Failed, format!("could not answer: {text}")),
+        let (reason, message) = if let CallError::Failed(text) = error {
+            (MissingReason::Failed, format!("could not answer: {text}"))
+        } else {
+            (MissingReason::Unreachable, "did not answer".to_owned())
         };
         self.nodes.push(MissingNode {
             node: cluster::name(Some(node)),
@@ -83,19 +69,13 @@ impl Missing {
 
     /// Fails with 503 if a node is missing. The error starts with `consequence`.
     pub(crate) fn check(&self, consequence: &str) -> Result<(), Problem> {
-        let Some(first) = self.nodes.first() else {
+        if self.nodes.is_empty() {
             return Ok(());
-        };
-        let (code, hint) = match first.reason == MissingReason::NotFinalized {
-            true => ("not_finalized", "until then, send the request to each node"),
-            false => (
-                "node_unreachable",
-                "check `tanda cluster status`, and try again",
-            ),
-        };
+        }
+        let hint = "check `tanda cluster status`, and try again";
         let message = format!("{consequence}, because {}", self.text());
         let status = StatusCode::SERVICE_UNAVAILABLE;
-        Err(Problem::new(status, code, message, hint))
+        Err(Problem::new(status, "node_unreachable", message, hint))
     }
 
     /// For example, `tanda@2, tanda@3 did not answer`.

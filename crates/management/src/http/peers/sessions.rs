@@ -66,10 +66,6 @@ pub(crate) async fn end(state: &ApiState, token: &str) -> Result<(), Problem> {
     if let Some(mut record) = table.find(hash(token), now) {
         record.is_ended = true;
         table.merge(&record, now);
-        if !Missing::until_finalized(state).is_empty() {
-            // No other node has a copy.
-            return Ok(());
-        }
     }
     let replies = sync(state, hash(token)).await?;
     if is_majority(state, &answering_nodes(state, &replies)) {

@@ -1,6 +1,6 @@
 //! Reaches the tasks of all nodes. A task runs on the node that received its request.
 //!
-//! The methods are named `jobs.*`, as nodes of earlier releases expect.
+//! The methods are named `jobs.*`, as nodes of release 0.1.6 expect.
 
 use std::{sync::Arc, time::Duration};
 

@@ -5,11 +5,11 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use tanda_api::{Error, ErrorResponse, RabbitError};
-use tanda_model::{Feature, Outcome};
+use tanda_model::Outcome;
 use tanda_runtime::client::ClientError;
 
 use super::body::{Json, bad};
-use crate::json_text::shortened;
+use crate::{admin::NeedsFinalize, json_text::shortened};
 
 /// An error response: `{"error": {"code", "message", "hint"}, "reason"}`, unless `dialect::adapt`
 /// converts it.
@@ -77,20 +77,6 @@ impl Problem {
             "queue_not_found",
             format!("there is no queue named {name:?}"),
             "GET /api/tanda/queues lists the queues",
-        )
-    }
-
-    /// `feature` is the subject of the message.
-    pub(crate) fn needs_finalize(feature: &str) -> Self {
-        Self::needs_version(feature, Feature::AllSettings.version())
-    }
-
-    pub(crate) fn needs_version(feature: &str, version: u16) -> Self {
-        Self::new(
-            StatusCode::CONFLICT,
-            "needs_finalize",
-            format!("{feature} needs cluster version {version}"),
-            "upgrade every node and run `tanda cluster finalize`",
         )
     }
 
@@ -180,6 +166,17 @@ impl From<ClientError> for Problem {
             ClientError::StorageFailed => Self::storage_failed(),
             ClientError::Unavailable(outcome) => Self::unavailable(outcome),
         }
+    }
+}
+
+impl From<NeedsFinalize> for Problem {
+    fn from(NeedsFinalize(message): NeedsFinalize) -> Self {
+        Self::new(
+            StatusCode::CONFLICT,
+            "needs_finalize",
+            message,
+            NeedsFinalize::HINT,
+        )
     }
 }
 

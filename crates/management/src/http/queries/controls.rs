@@ -2,14 +2,13 @@
 
 use tanda_api::controls::Pause;
 use tanda_model::{
-    Feature, Millis, QueueNotFound, VhostId,
+    Millis, QueueNotFound, VhostId,
     manage::controls::{ControlReport, PauseReport, ShowControls},
 };
 
 use crate::http::deps::ApiDeps;
 use crate::http::protocol::Problem;
 
-/// Empty at cluster version 1, whose leaders may not know the request.
 pub(crate) async fn report(
     deps: &ApiDeps,
     vhost: VhostId,
@@ -24,9 +23,6 @@ pub(crate) async fn report_with_key(
     name: &str,
     key: Option<&str>,
 ) -> Result<ControlReport, Problem> {
-    if !deps.client.supports(Feature::QueueControls) {
-        return Ok(ControlReport::default());
-    }
     let report = deps
         .client
         .ask(ShowControls {

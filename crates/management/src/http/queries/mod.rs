@@ -6,9 +6,9 @@ pub(crate) mod scan;
 pub(crate) mod vhosts;
 pub(crate) mod work;
 
+use tanda_model::VhostId;
 use tanda_model::manage::settings::ShowSettings;
 use tanda_model::settings::{Setting, SettingValue};
-use tanda_model::{Feature, VhostId};
 
 use super::{
     cluster::DEFAULT_NAME,
@@ -33,23 +33,12 @@ pub(crate) fn forgets_keys(query: Option<&str>) -> Result<bool, Problem> {
     query.is(name)
 }
 
-/// Fails if a request `is_needed` that an older leader cannot decode.
-pub(crate) fn require_key_removal(deps: &ApiDeps, is_needed: bool) -> Result<(), Problem> {
-    let feature = Feature::KeyRemoval;
-    if is_needed && !deps.client.supports(feature) {
-        let subject = "forgetting a deduplication key, or finding one with a tenant,";
-        return Err(Problem::needs_version(subject, feature.version()));
-    }
-    Ok(())
-}
-
 /// Fails if a removal `forgets` keys, but the queue's messages no longer have theirs.
 pub(crate) async fn require_held_keys(
     deps: &ApiDeps,
     (vhost, name): (VhostId, &str),
     forgets: bool,
 ) -> Result<(), Problem> {
-    require_key_removal(deps, forgets)?;
     let Some(source) = name.strip_suffix(".dlq").filter(|_| forgets) else {
         return Ok(());
     };

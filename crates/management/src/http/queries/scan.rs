@@ -7,8 +7,7 @@ use std::{
 };
 
 use tanda_model::{
-    AdminCall, ClusterView, Feature, GroupId, GroupReply, GroupRequest, QueueCounts, QueueLedger,
-    VhostId,
+    AdminCall, ClusterView, GroupId, GroupReply, GroupRequest, QueueCounts, QueueLedger, VhostId,
     manage::{
         catalog::SliceCounts,
         controls::ControlSummary,
@@ -22,8 +21,8 @@ use tanda_model::{
 use tanda_runtime::client::{ClientError, LocalClient};
 use tokio::time::timeout;
 
+use crate::collections::CollectTree;
 use crate::http::cluster::quorum;
-use crate::{collections::CollectTree, listing};
 
 /// Longer than the election after a leader has failed, and well within a scrape's 10 seconds.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -102,52 +101,38 @@ impl<'a> QueueScan<'a> {
         &mut self,
         vhost: Option<VhostId>,
     ) -> Result<BTreeMap<(VhostId, Arc<str>), ControlSummary>, ClientError> {
-        if !self.client.supports(Feature::QueueControls) {
-            return Ok(BTreeMap::new());
-        }
         let slices = self
             .visit_despite_moves(move |from| SampleControls { vhost, from })
             .await?;
         Ok(slices.into_iter().flatten().collect_tree())
     }
 
-    /// The ledgers of the available queues, unless empty. `None` if the cluster has no ledgers yet.
+    /// The ledgers of the available queues, unless empty.
     pub(crate) async fn ledgers(
         &mut self,
         vhost: Option<VhostId>,
-    ) -> Result<Option<BTreeMap<(VhostId, Arc<str>), QueueLedger>>, ClientError> {
-        if !self.client.supports(Feature::Ledger) {
-            return Ok(None);
-        }
+    ) -> Result<BTreeMap<(VhostId, Arc<str>), QueueLedger>, ClientError> {
         let slices = self.visit_despite_moves(move |from| SampleLedgers { vhost, from });
-        Ok(Some(slices.await?.into_iter().flatten().collect_tree()))
+        Ok(slices.await?.into_iter().flatten().collect_tree())
     }
 
-    /// The counts of one virtual host's available queues, by name. It may lack moving queues, and
-    /// is empty before the cluster is finalized.
+    /// The counts of one virtual host's available queues, by name. It may lack moving queues.
     pub(crate) async fn counts(
         &mut self,
         vhost: VhostId,
     ) -> Result<BTreeMap<Arc<str>, QueueCounts>, ClientError> {
-        if !self.client.supports(Feature::CatalogSlices) {
-            return Ok(BTreeMap::new());
-        }
         let vhost = Some(vhost);
         let slices = self.visit(move |from| SliceCounts { vhost, from }).await?;
         Ok(slices.into_iter().flatten().map(|it| it.1).collect_tree())
     }
 
-    /// The selected queues among the available ones. It may lack moving queues, and is empty before
-    /// the cluster is finalized.
+    /// The selected queues among the available ones. It may lack moving queues.
     pub(crate) async fn work(
         &mut self,
         vhost: Option<VhostId>,
         selection: Selection,
     ) -> Result<BTreeMap<(VhostId, Arc<str>), WorkStats>, ClientError> {
         let mut all = BTreeMap::<_, WorkStats>::new();
-        if !self.client.supports(Feature::WorkStats) {
-            return Ok(all);
-        }
         let request = move |from| SampleWork {
             vhost,
             from,
@@ -163,18 +148,14 @@ impl<'a> QueueScan<'a> {
         Ok(all)
     }
 
-    /// The entries of all slices. Empty before the cluster version has the request.
+    /// The entries of all slices.
     pub(crate) async fn list<T, C>(
         &mut self,
-        feature: Feature,
         request: impl Fn(u32) -> C + Copy,
     ) -> Result<Vec<T>, ClientError>
     where
         C: AdminCall<Reply = Slice<Vec<T>>>,
     {
-        if !self.client.supports(feature) {
-            return Ok(Vec::new());
-        }
         Ok(self.visit(request).await?.into_iter().flatten().collect())
     }
 
@@ -211,28 +192,18 @@ impl<'a> QueueScan<'a> {
         &self,
         vhost: Option<VhostId>,
     ) -> Result<Vec<QueueSample>, ClientError> {
-        let mut all = Vec::new();
         if self.is_complete() {
-            return Ok(all);
+            return Ok(Vec::new());
         }
-        if self.view.as_deref().is_some_and(has_directory) {
-            let request = |from| SampleDirectory { vhost, from };
-            all.extend(
-                self.slices(GroupId::META, request)
-                    .await?
-                    .into_iter()
-                    .flatten(),
-            );
-        } else {
-            let mut vhosts = listing::vhosts(self.client).await?;
-            vhosts.retain(|it| vhost.is_none_or(|id| id == it.id));
-            for (vhost, homes) in listing::homes_by_vhost(self.client, &vhosts).await? {
-                let homes = homes.into_iter();
-                all.extend(homes.map(|(name, group)| QueueSample::named(group, vhost, name)));
-            }
-        }
-        all.retain(|it| self.unavailable.contains(&it.group));
-        Ok(all)
+        let request = |from| SampleDirectory { vhost, from };
+        let all = self
+            .slices(GroupId::META, request)
+            .await?
+            .into_iter()
+            .flatten();
+        Ok(all
+            .filter(|it| self.unavailable.contains(&it.group))
+            .collect())
     }
 
     /// The number of queues in each data group.
@@ -292,11 +263,6 @@ impl<'a> QueueScan<'a> {
         }
         Ok(parts)
     }
-}
-
-/// Whether the meta group's leader reports the settings of other groups' queues.
-pub(crate) const fn has_directory(view: &ClusterView) -> bool {
-    view.supports(Feature::AllSettings)
 }
 
 fn without_leader(view: &ClusterView) -> impl Iterator<Item = GroupId> {

@@ -1,7 +1,6 @@
 //! Finds virtual hosts by name.
 
-use axum::http::StatusCode;
-use tanda_model::{Feature, VhostId, VhostInfo, admin::admin_call};
+use tanda_model::{VhostId, VhostInfo, admin::admin_call};
 
 use crate::http::deps::ApiDeps;
 use crate::http::protocol::{Problem, no_vhost};
@@ -18,17 +17,4 @@ pub(crate) async fn id_of(deps: &ApiDeps, name: &str) -> Result<VhostId, Problem
     let request = admin_call::OpenVhost { name: name.into() };
     let found = deps.client.ask(request).await?;
     found.ok().ok_or_else(|| no_vhost(name))
-}
-
-/// Fails until every node supports bound keys and a runtime configuration for each virtual host.
-pub(crate) fn require_scopes(deps: &ApiDeps, feature: &str) -> Result<(), Problem> {
-    if deps.client.supports(Feature::VhostScopes) {
-        return Ok(());
-    }
-    Err(Problem::new(
-        StatusCode::BAD_REQUEST,
-        "bad_request",
-        format!("the cluster cannot {feature} until its upgrade is complete"),
-        "run `tanda cluster finalize` first",
-    ))
 }

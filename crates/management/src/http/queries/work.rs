@@ -2,7 +2,7 @@
 
 use tanda_api::queue;
 use tanda_model::{
-    Feature, QueueExplanation, QueueNotFound, ThrottleUnit, VhostId,
+    QueueExplanation, QueueNotFound, ThrottleUnit, VhostId,
     cost::CostTurn,
     manage::{
         failures::FailureReport,
@@ -18,52 +18,41 @@ use tanda_model::{
 use crate::http::deps::ApiDeps;
 use crate::http::protocol::Problem;
 
-/// `None` until the cluster is finalized, because an older leader cannot decode the request. The
-/// report includes the cooldown of `key`, however many there are.
+/// The report includes the cooldown of `key`, however many there are.
 pub(crate) async fn report(
     deps: &ApiDeps,
     vhost: VhostId,
     name: &str,
     key: Option<&str>,
-) -> Result<Option<WorkReport>, Problem> {
-    if !deps.client.supports(Feature::WorkStats) {
-        return Ok(None);
-    }
+) -> Result<WorkReport, Problem> {
     let request = ShowWork {
         vhost,
         name: name.to_owned(),
         key: key.map(str::to_owned),
     };
-    let report = deps.client.ask(request).await?.map(Some);
+    let report = deps.client.ask(request).await?;
     report.map_err(|QueueNotFound| Problem::queue_not_found(name))
 }
 
-/// `None` until the cluster is finalized.
 pub(crate) async fn jobs(
     deps: &ApiDeps,
     vhost: VhostId,
     name: &str,
-) -> Result<Option<Box<JobReport>>, Problem> {
-    if !deps.client.supports(Feature::WorkStats) {
-        return Ok(None);
-    }
+) -> Result<Box<JobReport>, Problem> {
     let request = ShowJobs {
         vhost,
         name: name.to_owned(),
     };
-    let report = deps.client.ask(request).await?.map(Some);
+    let report = deps.client.ask(request).await?;
     report.map_err(|QueueNotFound| Problem::queue_not_found(name))
 }
 
-/// One report with all lanes; `None` until the cluster is finalized.
+/// One report with all lanes.
 pub(crate) async fn shares(
     deps: &ApiDeps,
     vhost: VhostId,
     name: &str,
-) -> Result<Option<Box<ShareReport>>, Problem> {
-    if !deps.client.supports(Feature::DueShares) {
-        return Ok(None);
-    }
+) -> Result<Box<ShareReport>, Problem> {
     let request = |from| ShowShares {
         vhost,
         name: name.to_owned(),
@@ -76,7 +65,7 @@ pub(crate) async fn shares(
         all.next = part.next;
         all.lanes.extend(part.lanes);
     }
-    Ok(Some(all))
+    Ok(all)
 }
 
 /// The jobs that go next in the queue's buckets that count cost.
@@ -101,13 +90,13 @@ pub(crate) async fn cost_turns(
     Ok(report.costs.unwrap_or_default().turns)
 }
 
-/// `None` until the cluster is finalized, and if the queue has been deleted.
+/// `None` if no job starves, or the queue has been deleted.
 pub(crate) async fn starvation(
     deps: &ApiDeps,
     vhost: VhostId,
     queue: &QueueExplanation,
 ) -> Result<Option<Starvation>, Problem> {
-    if queue.throttles.is_empty() || !deps.client.supports(Feature::Starvation) {
+    if queue.throttles.is_empty() {
         return Ok(None);
     }
     let request = ShowStarvation {
@@ -117,15 +106,12 @@ pub(crate) async fn starvation(
     Ok(deps.client.ask(request).await?.unwrap_or_default())
 }
 
-/// Empty until the cluster is finalized, and if the queue has been deleted.
+/// Empty if the queue has been deleted.
 pub(crate) async fn failures(
     deps: &ApiDeps,
     vhost: VhostId,
     name: &str,
 ) -> Result<Box<FailureReport>, Problem> {
-    if !deps.client.supports(Feature::FailureFindings) {
-        return Ok(Box::default());
-    }
     let name = name.to_owned();
     let reply = deps.client.ask(ShowFailures { vhost, name }).await?;
     Ok(reply.unwrap_or_default())
@@ -148,15 +134,12 @@ pub(crate) async fn first_missed(
     deps.client.ask(request).await.ok()?.ok()?.schedules.pop()
 }
 
-/// `None` until the cluster is finalized, and if the queue has been deleted.
+/// `None` if the queue has been deleted.
 pub(crate) async fn job_batches(
     deps: &ApiDeps,
     vhost: VhostId,
     name: &str,
 ) -> Result<Option<Box<JobBatchSummary>>, Problem> {
-    if !deps.client.supports(Feature::JobBatches) {
-        return Ok(None);
-    }
     let request = SummarizeJobBatches {
         vhost,
         queue: name.to_owned(),

@@ -48,7 +48,6 @@ pub(crate) struct Login {
     pub(crate) credential: SessionCredential,
     /// Whether the session is valid only for clients on the broker's machine.
     pub(crate) is_loopback_only: bool,
-    #[serde(default)]
     pub(crate) refresh: Option<Refresh>,
 }
 

@@ -6,7 +6,6 @@
 use std::{borrow::Cow, collections::BTreeMap, net::SocketAddr};
 
 use tanda_model::{ClusterView, NodeId};
-use tanda_runtime::cluster::rpc::Rpc;
 
 use crate::http::cluster;
 use crate::http::peers::Nodes;
@@ -42,7 +41,7 @@ impl Names {
         Self {
             node: cluster::name(view.own_id),
             own_id: view.own_id,
-            is_shared: view.nodes.len() > 1 && Rpc::is_supported(view),
+            is_shared: view.nodes.len() > 1,
             owners,
         }
     }
@@ -84,14 +83,14 @@ mod tests {
     use super::*;
     use crate::http::cluster;
 
-    fn names(own: u64, version: u16) -> Names {
+    fn names(own: u64) -> Names {
         let mut view = cluster::tests::view(tanda_model::OwnState::Current, Some(1), &[]);
-        (view.own_id, view.version) = (Some(NodeId(own)), 2);
+        view.own_id = Some(NodeId(own));
         for node in &mut view.nodes {
             let addresses = [format!("10.0.0.{}:1", node.id), "[::1]:2".to_owned()];
             node.info.listeners = addresses.map(|it| (String::new(), it)).into();
         }
-        Names::new(&ClusterView { version, ..view })
+        Names::new(&view)
     }
 
     #[test]
@@ -99,16 +98,14 @@ mod tests {
         for local in ["10.0.0.1:1", "[::1]:2", "172.17.0.2:1"] {
             let addresses = format!("10.9.9.9:9 -> {local}");
             for node in [1, 2] {
-                let name = names(node, 2).name(&addresses, local.parse().unwrap());
+                let name = names(node).name(&addresses, local.parse().unwrap());
                 assert_eq!(name == addresses, (node, local) == (1, "10.0.0.1:1"));
                 let expected = (Nodes::One(NodeId(node)), addresses.as_str());
-                assert_eq!(names(3, 2).resolve(&name), expected);
-                let before_finalize = names(node, 1).name(&addresses, local.parse().unwrap());
-                assert_eq!(before_finalize, addresses);
+                assert_eq!(names(3).resolve(&name), expected);
             }
         }
         for name in ["a -> [::1]:2", "a -> b on tanda@02", ""] {
-            assert_eq!(names(1, 2).resolve(name), (Nodes::All, name));
+            assert_eq!(names(1).resolve(name), (Nodes::All, name));
         }
     }
 }

@@ -14,7 +14,6 @@ use tanda_model::{
 use super::queue_rows::QueueRow;
 use crate::http::cluster;
 use crate::http::protocol::{Row, SortKey, timestamp};
-use crate::http::queries::scan;
 use crate::http::views::dead_letter_target::TargetFilter;
 use crate::{arguments, settings::json::hide_scripts};
 
@@ -113,10 +112,7 @@ impl QueueRow<'_> {
     fn down(&self, view: &ClusterView) -> DownQueue {
         let (id, it) = (self.sample.group, self.running());
         let group = view.groups.iter().find(|it| it.id == id);
-        let mut reason = format!("group {id} has no leader, or its leader does not answer");
-        if !scan::has_directory(view) {
-            reason.push_str("; settings are listed only after `tanda cluster finalize`");
-        }
+        let reason = format!("group {id} has no leader, or its leader does not answer");
         DownQueue {
             name: it.name,
             vhost: it.vhost,
@@ -127,14 +123,14 @@ impl QueueRow<'_> {
             node: cluster::name(group.map(|it| it.planned_leader)),
             members: it.members.unwrap_or_default(),
             online: it.online.unwrap_or_default(),
-            settings: scan::has_directory(view).then_some(QueueSettings {
+            settings: QueueSettings {
                 kind: it.kind,
                 auto_delete: it.auto_delete,
                 arguments: it.arguments,
                 policy: it.policy,
                 operator_policy: it.operator_policy,
                 effective_policy_definition: it.effective_policy_definition,
-            }),
+            },
         }
     }
 

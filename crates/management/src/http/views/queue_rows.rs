@@ -110,7 +110,7 @@ async fn start(
     let only = listing::only(&vhosts);
     let (ledgers, stats) = match depth == Depth::Metrics && !vhosts.is_empty() {
         true => (
-            scan.ledgers(only).await?,
+            Some(scan.ledgers(only).await?),
             scan.work(only, Selection::All).await?,
         ),
         false => (None, BTreeMap::new()),

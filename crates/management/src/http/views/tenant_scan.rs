@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use tanda_model::{
-    Feature, Permission, VhostId,
+    Permission, VhostId,
     manage::{tenant::TenantSample, work::SampleTenant},
 };
 
@@ -46,11 +46,6 @@ impl TenantScan {
         let name = (path.vhost.as_deref()).unwrap_or_else(|| auth.default_vhost());
         auth.check(principal.can_see_vhost(name), "ShowTenant", name)?;
         let vhost = vhosts::id_of(state, name).await?;
-        let feature = Feature::TenantReports;
-        if !state.client.supports(feature) {
-            let subject = "a request about a tenant in all queues";
-            return Err(Problem::needs_version(subject, feature.version()));
-        }
         let _permit = queue_rows::scan_permit(state, principal).await?;
         let mut scan = QueueScan::begin(&state.client).await;
         let request = |from| SampleTenant {

@@ -1,18 +1,7 @@
 //! Converts histograms to percentiles.
 
 use tanda_api::times::{Percentiles, RecentPercentiles};
-use tanda_model::{Feature, stats::histogram::Histogram};
-
-use crate::http::deps::ApiDeps;
-use crate::http::protocol::Problem;
-
-/// An older leader cannot decode the requests.
-pub(crate) fn require(deps: &ApiDeps, subject: &str) -> Result<(), Problem> {
-    match deps.client.supports(Feature::JobTimes) {
-        true => Ok(()),
-        false => Err(Problem::needs_version(subject, Feature::JobTimes.version())),
-    }
-}
+use tanda_model::stats::histogram::Histogram;
 
 pub(crate) fn percentiles(last_hour: &Histogram, last_day: &Histogram) -> RecentPercentiles {
     let of = |it: &Histogram| Percentiles {

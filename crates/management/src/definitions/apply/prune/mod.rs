@@ -10,7 +10,7 @@ use std::{
 
 use tanda_api::definitions::apply::{ApplyReport, ChangeAction, ObjectChange};
 use tanda_model::{
-    BindingSpec, Feature, PolicyKind, QueueCounts, VhostId, VhostInfo,
+    BindingSpec, PolicyKind, QueueCounts, VhostId, VhostInfo,
     admin::admin_call,
     manage::{
         policy::{ClearPolicy, SetThrottleOverride, ThrottleOverride},
@@ -74,11 +74,9 @@ impl Pruning {
         report: &mut ApplyReport,
     ) -> Result<(), ClientError> {
         let vhost = self.vhost.id;
-        if client.supports(Feature::FinalJobChecks) {
-            for name in client.ask(ListFinalJobQueues { vhost, name: None }).await? {
-                let reason = "the final job of a batch needs it";
-                self.needs.add(&Label::queue(&name), reason, &[]);
-            }
+        for name in client.ask(ListFinalJobQueues { vhost, name: None }).await? {
+            let reason = "the final job of a batch needs it";
+            self.needs.add(&Label::queue(&name), reason, &[]);
         }
         let queues = listing::queues(client, vhost).await?.into_iter();
         let counts = queues.map(|it| (it.name, it.counts)).collect_tree();

@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use axum::{extract::Path, http::StatusCode};
 use tanda_api::cluster::{MoveProgress, PlacedQueue, Placement};
 use tanda_model::{
-    AdminCall, AdminReply, AdminRequest, ClusterChangeError, Feature, GroupReply, GroupRequest,
-    NodeId, QueueKey, VhostId, VhostInfo, admin::admin_call::InspectQueue, cluster::copy,
+    AdminCall, AdminReply, AdminRequest, ClusterChangeError, GroupReply, GroupRequest, NodeId,
+    QueueKey, VhostId, VhostInfo, admin::admin_call::InspectQueue, cluster::copy,
     manage::work::SampleLargeQueues,
 };
 use tokio::time::{sleep, timeout};
@@ -78,14 +78,11 @@ async fn show(state: Api, auth: AuthContext) -> Answer<Placement> {
 async fn large_queues(state: &ApiState) -> Option<BTreeSet<(VhostId, Arc<str>)>> {
     cluster::view(state)?;
     let mut scan = QueueScan::begin(&state.client).await;
-    let found = scan.list(Feature::LargeQueues, |from| SampleLargeQueues { from });
+    let found = scan.list(|from| SampleLargeQueues { from });
     Some(found.await.ok()?.into_iter().collect_tree())
 }
 
 async fn copies(state: &ApiState) -> Result<Vec<copy::MoveProgress>, Problem> {
-    if !state.client.supports(Feature::CopyBeforePause) {
-        return Ok(Vec::new());
-    }
     let GroupReply::MoveProgress(all) = state.client.ask(GroupRequest::MoveProgress).await? else {
         return Err(Problem::stopped());
     };
@@ -112,9 +109,6 @@ async fn move_queue(
         .await?;
     found.map_err(|_not_found| Problem::queue_not_found(&name))?;
     let result = match cluster::view(&state) {
-        Some(_) if !state.client.supports(Feature::CopyBeforePause) => {
-            return Err(Problem::needs_finalize("moving a queue"));
-        }
         Some(_) => {
             let request = GroupRequest::Move {
                 vhost,

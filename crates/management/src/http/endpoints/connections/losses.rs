@@ -3,11 +3,11 @@
 use axum::extract::{Query, rejection::QueryRejection};
 use serde::Deserialize;
 use tanda_api::connection::ConnectionLosses;
-use tanda_model::{ConnId, Feature};
+use tanda_model::ConnId;
 
 use super::find::find;
 use crate::http::auth::AuthContext;
-use crate::http::protocol::{Answer, Json, Problem, bad_query};
+use crate::http::protocol::{Answer, Json, bad_query};
 use crate::http::queries::scan::QueueScan;
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
@@ -50,11 +50,6 @@ async fn count(
             ));
         }
     };
-    if !state.client.supports(Feature::NodeCalls) {
-        return Err(Problem::needs_finalize(
-            "counting the messages of connections",
-        ));
-    }
     let _permit = state.connection_lists.acquire(&auth.principal).await;
     let mut scan = QueueScan::begin(&state.client).await;
     let mut queues = scan.temporary().await?;

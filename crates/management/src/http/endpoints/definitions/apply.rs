@@ -11,7 +11,7 @@ use tanda_api::{
     definitions::Export,
     definitions::apply::{ApplyReport, CONFIRM_ALL},
 };
-use tanda_model::{Feature, Subject, VhostInfo};
+use tanda_model::{Subject, VhostInfo};
 use tokio::sync::Mutex;
 
 use super::{DOCUMENT_BYTES_MAX, find_vhost, read};
@@ -64,12 +64,6 @@ async fn apply(
     /// A plan holds copies of all definitions, and another request would outdate it.
     static RUNNING: Mutex<()> = Mutex::const_new(());
     auth.require_superadmin(ACTION)?;
-    if !state.client.supports(Feature::Pruning) {
-        return Err(Problem::needs_version(
-            "applying definitions",
-            Feature::Pruning.version(),
-        ));
-    }
     let query = Query::read(query.as_deref())?;
     check_names(&query)?;
     let is_dry_run = query.is("dry_run")?;

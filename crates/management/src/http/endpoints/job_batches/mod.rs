@@ -8,7 +8,6 @@ mod target;
 use axum::extract::{Path, RawQuery};
 use tanda_api::job_batch::{self as api, BatchHeader, JobBatch, JobBatchChange, JobBatchPage};
 use tanda_model::{
-    Feature,
     manage::job_batches::{
         BlockJobBatch, CancelJobBatch, CloseJobBatch, JobBatchUpdate, ShowJobBatch,
     },
@@ -153,10 +152,6 @@ async fn cancel(
     let query = Query::read_strictly(query.0.as_deref(), request::CANCEL)?;
     let batch = target.select(&query, &mut body)?;
     let blocks = query.is("block")?;
-    if blocks && !state.client.supports(Feature::BlockedBatches) {
-        let version = Feature::BlockedBatches.version();
-        return Err(Problem::needs_version("blocking a batch", version));
-    }
     // To ignore a fairness key in the body would cancel another batch.
     if let Some(field) = body.keys().next() {
         return Err(bad(format!(

@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use tanda_model::{
-    AdminCall, Feature,
+    AdminCall,
     manage::{
         job_batches::{
             CheckFinalJob, FinalJob, JobBatchError, JobBatchRef, KEY_JOB_BATCHES_MAX,
@@ -78,10 +78,6 @@ impl<'a> Target<'a> {
         let vhost = scope
             .open(state, |_| action.check(auth, &scope, &path.queue))
             .await?;
-        // An older leader cannot decode the requests.
-        if !state.client.supports(Feature::JobBatches) {
-            return Err(needs_finalize());
-        }
         let batch = JobBatchRef {
             vhost,
             queue: path.queue,
@@ -141,9 +137,7 @@ impl<'a> Target<'a> {
             batch: self.batch.clone(),
             job: Box::new(job.clone()),
         };
-        if self.state.client.supports(Feature::FinalJobChecks)
-            && let Some(cause) = self.state.client.ask(check).await?
-        {
+        if let Some(cause) = self.state.client.ask(check).await? {
             return Err(Problem::new(
                 StatusCode::BAD_REQUEST,
                 "final_job_refused",
@@ -217,13 +211,10 @@ impl<'a> Target<'a> {
                 "give each run its own batch name; jobs that you have sent since the first close \
                  belong to that batch, unless it had finished",
             ),
-            JobBatchError::NeedsFinalize => needs_finalize(),
+            // No engine returns this.
+            JobBatchError::NeedsFinalize => Problem::stopped(),
             JobBatchError::Invalid(text) => bad(text),
             JobBatchError::NoRoom(text) => Problem::insufficient_storage(text),
         }
     }
-}
-
-fn needs_finalize() -> Problem {
-    Problem::needs_version("a job batch", Feature::JobBatches.version())
 }

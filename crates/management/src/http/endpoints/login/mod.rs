@@ -10,7 +10,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use tanda_api::session::{Access, Account, AccountKind, Session};
-use tanda_model::{Caller, Feature, Permission};
+use tanda_model::{Caller, Permission};
 
 use crate::http::auth::scope::Scope;
 use crate::http::auth::{AuthContext, session::begin};
@@ -42,13 +42,10 @@ pub(super) fn routes(routes: &mut Routes) {
     );
 }
 
-async fn show(state: Api, auth: Option<Extension<AuthContext>>) -> (Missing, Json<Session>) {
+async fn show(state: Api, auth: Option<Extension<AuthContext>>) -> Json<Session> {
     let account = auth.map(|auth| account(&state, &auth.principal));
     let login_url = oauth::login_url(&state);
-    (
-        Missing::until_finalized(&state),
-        Json(Session { account, login_url }),
-    )
+    Json(Session { account, login_url })
 }
 
 /// `authenticate` has checked the `Authorization` header, as for any other request.
@@ -145,8 +142,7 @@ fn account(state: &ApiState, principal: &Principal) -> Account {
             || configure_vhosts.as_ref().is_some_and(|it| !it.is_empty()),
         configure_vhosts,
         grants_vhost: grants_vhost.to_owned(),
-        needs_finalize: !state.client.supports(Feature::AllSettings),
-        cluster_version: state.client.cluster_version(),
+        needs_finalize: state.client.cluster_version() < tanda_model::CLUSTER_VERSION,
     }
 }
 

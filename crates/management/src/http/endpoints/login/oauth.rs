@@ -8,7 +8,6 @@ use axum::{
     response::{AppendHeaders, IntoResponse, Redirect, Response},
     routing::get,
 };
-use tanda_model::Feature;
 use tanda_runtime::login::oauth::{CodeFlow, CodeVerifier, RefreshToken, Token};
 use tanda_session::{
     audit::{AuditEvent, AuditOutcome},
@@ -122,8 +121,7 @@ async fn redeem(
             format!("the token of {} has no management tag", token.name()),
         ));
     }
-    let can_refresh = state.client.supports(Feature::SessionRefresh);
-    Ok((token, issued.refresh_token.filter(|_| can_refresh)))
+    Ok((token, issued.refresh_token))
 }
 
 fn flow(state: &ApiState) -> Result<&CodeFlow, Problem> {

@@ -49,7 +49,7 @@ pub(super) async fn groups(
             _ => return Err(peek::unknown_parameter(&name, PARAMETERS)),
         }
     }
-    let filter = filter::read(&state, filter)?;
+    let filter = filter::read(filter)?;
     let (mut tally, started) = (DeadLetterGroups::default(), Instant::now());
     let mut types = TypeHeaders::new(queue.vhost, &queue.name);
     for _ in 0..PAGES_MAX {

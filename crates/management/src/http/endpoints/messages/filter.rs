@@ -2,12 +2,11 @@
 
 use tanda_api::message::{Filter, State};
 use tanda_model::{
-    Feature, MessageId,
+    MessageId,
     manage::browse::{self, MessageState},
 };
 
 use crate::http::protocol::{Problem, bad};
-use crate::http::state::ApiState;
 
 /// Each header costs a pass over a message's headers.
 const HEADERS_MAX: usize = 8;
@@ -28,7 +27,7 @@ const STATES: [(State, MessageState); 10] = [
 ];
 
 /// Reads all fields but the ID, which selects a position.
-pub(super) fn read(state: &ApiState, filter: Filter) -> Result<browse::Filter, Problem> {
+pub(super) fn read(filter: Filter) -> Result<browse::Filter, Problem> {
     if filter.header.len() > HEADERS_MAX {
         let count = filter.header.len();
         return Err(bad(format!(
@@ -55,16 +54,12 @@ pub(super) fn read(state: &ApiState, filter: Filter) -> Result<browse::Filter, P
         )));
     }
     check_cause(&filter)?;
-    let has_new_field = filter.error.is_some() || filter.id.is_some();
-    if has_new_field && !state.client.supports(Feature::MessageRequests) {
-        return Err(Problem::needs_finalize("selecting jobs by error or ID"));
-    }
     let headers = filter.header.iter().map(|header| {
         let pair = header.split_once(':');
         let pair = pair.ok_or_else(|| bad(format!("header is {header:?}; use NAME:VALUE")));
         pair.map(|(name, value)| (name.to_owned(), value.to_owned()))
     });
-    let headers = headers.chain(origin(state, &filter)?.map(Ok));
+    let headers = headers.chain(origin(&filter)?.map(Ok));
     let read = browse::Filter {
         state: filter.state.map(|it| engine_state(&it)).transpose()?,
         fairness_key: filter.fairness_key,
@@ -79,25 +74,14 @@ pub(super) fn read(state: &ApiState, filter: Filter) -> Result<browse::Filter, P
 }
 
 /// The pseudo-header for `origin` and `dead_letters`.
-fn origin(state: &ApiState, filter: &Filter) -> Result<Option<(String, String)>, Problem> {
+fn origin(filter: &Filter) -> Result<Option<(String, String)>, Problem> {
     let queue = match filter.origin.as_deref() {
         Some("") => return Err(bad("origin is empty; name a queue, or omit it")),
         Some(queue) => queue,
         None if filter.dead_letters => "",
         None => return Ok(None),
     };
-    require_origins(state)?;
     Ok(Some((browse::Filter::ORIGIN.to_owned(), queue.to_owned())))
-}
-
-pub(super) fn require_origins(state: &ApiState) -> Result<(), Problem> {
-    if !state.client.supports(Feature::OriginFilter) {
-        return Err(Problem::needs_version(
-            "selecting dead letters by origin",
-            Feature::OriginFilter.version(),
-        ));
-    }
-    Ok(())
 }
 
 /// Parses the query parameter `dead_letters`.

@@ -7,7 +7,7 @@ use axum::{
 };
 use tanda_api::import::{ImportRefusal, Imported, MessageSize};
 use tanda_model::{
-    Feature, Limits, PublishError,
+    Limits, PublishError,
     manage::import::{CheckImport, ImportMessages, ImportOutcome},
 };
 use tanda_session::amqp::ImportBatch;
@@ -102,9 +102,6 @@ pub(super) async fn open(
     action: &str,
 ) -> Result<ReadableQueue, Problem> {
     auth.require_superadmin(action)?;
-    if !state.client.supports(Feature::MessageRequests) {
-        return Err(Problem::needs_finalize("an import of messages"));
-    }
     let (vhost_name, name) = path.0.resolve(auth);
     Ok(ReadableQueue {
         vhost: vhosts::id_of(state, &vhost_name).await?,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tanda_model::{
-    Content, Feature, VhostId,
+    Content, VhostId,
     manage::browse::Peeked,
     settings::{Setting, SettingValue},
 };
@@ -50,17 +50,14 @@ impl TypeHeaders {
     }
 
     async fn load_queues(&mut self, state: &ApiState, queues: Vec<String>) -> Result<(), Problem> {
-        if !state.client.supports(Feature::JobTimes) {
-            return Ok(());
-        }
         for queue in queues {
             if self.own().is_some() || self.by_queue.len() == QUEUES_MAX {
                 break;
             }
             if !self.by_queue.contains_key(&queue) {
-                let (client, defaults) = (&mut state.client.clone(), state.queue_defaults());
+                let client = &mut state.client.clone();
                 // The list is still useful while the group of a source is unavailable.
-                let report = match settings::report(client, self.vhost, &queue, &defaults).await {
+                let report = match settings::report(client, self.vhost, &queue).await {
                     Err(_) if queue != self.queue => None,
                     report => report?,
                 };

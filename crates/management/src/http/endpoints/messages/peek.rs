@@ -87,7 +87,7 @@ pub(super) async fn peek(
         name: queue.name.clone(),
         from: options.from,
         limit: options.limit,
-        filter: filter::read(&state, options.filter)?,
+        filter: filter::read(options.filter)?,
         payload_bytes_max: options.payload_bytes,
     };
     let selection = options.selection;

@@ -7,7 +7,7 @@ use tanda_api::{
     removal::{Removal, RemovalList, StartRemoval},
 };
 use tanda_model::{
-    AdminCall, Feature, Ordering, QueueNotFound,
+    AdminCall, Ordering, QueueNotFound,
     manage::{
         browse::{BrowseError, Filter, MessageState},
         messages::{ForcedStep, ForgettingStep, RemovalProgress, RemovalStep},
@@ -52,17 +52,14 @@ async fn start(
     body: BufferedBody,
 ) -> Started<Removal> {
     let queue = ReadableQueue::open(&state, &auth, path, "removal").await?;
-    if !state.client.supports(Feature::MessageRequests) {
-        return Err(Problem::needs_finalize("removing jobs by a filter"));
-    }
     no_query(query)?;
     let start: StartRemoval = tasks::read(TaskKind::Removal, &body)?;
     require_held_keys(&state, (queue.vhost, &queue.name), start.forget_key).await?;
     let only = filter::id(&start.filter)?;
-    let filter = filter::read(&state, start.filter)?;
+    let filter = filter::read(start.filter)?;
     check_selective(&body, &filter)?;
     if start.force {
-        check_force(&state, &filter)?;
+        check_force(&filter)?;
     }
     check_ordering(&state, &queue, &filter).await?;
     let mut plan = Plan {
@@ -98,14 +95,7 @@ async fn start(
     }
 }
 
-fn check_force(state: &ApiState, filter: &Filter) -> Result<(), Problem> {
-    let feature = Feature::ForcedRemoval;
-    if !state.client.supports(feature) {
-        return Err(Problem::needs_version(
-            "a removal with force",
-            feature.version(),
-        ));
-    }
+fn check_force(filter: &Filter) -> Result<(), Problem> {
     if filter.state == Some(MessageState::Leased) {
         return Err(bad(format!(
             "force cannot select by the state {}, because removing a job in flight can give \

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use tanda_api::import::RestoredMessages;
 use tanda_engine::SavedMessageBatch;
 use tanda_model::{
-    Feature, MessageId, QueueNotFound,
+    MessageId, QueueNotFound,
     manage::{
         browse::BrowseError,
         import::{FindKnownJobs, FindMessages, KnownJob, RestoreError, RestoreMessages},
@@ -59,10 +59,6 @@ async fn restore(
     body: Body,
 ) -> Answer<RestoredMessages> {
     let queue = import::open(&state, &auth, path, ACTION).await?;
-    if !state.client.supports(Feature::QueueRestore) {
-        let version = Feature::QueueRestore.version();
-        return Err(Problem::needs_version("the restore of a queue", version));
-    }
     let Query(Options { dry_run, all }) = query.map_err(|error| bad(error.body_text()))?;
     let _permit = state.browsing.imports.acquire().await;
     let batch = import::read_body(&state, body, EXTRA_BYTES).await?;
@@ -75,10 +71,9 @@ async fn restore(
         }));
     }
     let change = async {
-        let skips = !all && state.client.supports(Feature::KnownJobs);
         let mut known = BTreeMap::new();
         // A job that is queued now counts as present, even if it completes before the search.
-        if skips {
+        if !all {
             let request = FindKnownJobs {
                 vhost: queue.vhost,
                 name: queue.name.clone(),
@@ -108,7 +103,7 @@ async fn restore(
             vhost,
             restored: outcome.import.stored,
             present: outcome.present.saturating_sub(completed + sent_again),
-            completed: skips.then_some(completed),
+            completed: (!all).then_some(completed),
             sent_again,
             had_batches: outcome.import.stored > 0
                 && members.iter().any(|it| !known.contains_key(it)),

@@ -5,7 +5,6 @@ use tanda_model::manage::browse::{MessageState, Peek, Peeked};
 use super::job_types::TypeHeaders;
 use crate::http::protocol::Problem;
 use crate::http::state::ApiState;
-use crate::http::views::times;
 
 /// The leader returns this many candidates, so that a search for rare jobs advances quickly.
 const CANDIDATES_MIN: usize = 200;
@@ -29,7 +28,6 @@ impl Selection {
             request.filter.state.get_or_insert(MessageState::Delayed);
         }
         if let Some(job_type) = &self.job_type {
-            times::require(state, "selecting jobs by type")?;
             match types.load_own(state).await? {
                 Some(name) => (request.filter.headers).push((name.to_owned(), job_type.clone())),
                 None => is_exact = false,

@@ -4,7 +4,6 @@ use axum::extract::Path;
 use tanda_api::dead_letters::DeadLetterTargets;
 use tanda_model::{Permission, QueueNotFound, admin::admin_call, manage::settings::ShowSettings};
 
-use super::filter;
 use crate::dead_letter_route::RouteFinder;
 use crate::http::auth::{AuthContext, scope::QueuePath};
 use crate::http::protocol::{Answer, Json, Problem};
@@ -24,8 +23,6 @@ pub(super) async fn list(
         "inspect",
         &name,
     )?;
-    // A client that gets this list goes on to filter by origin.
-    filter::require_origins(&state)?;
     let vhost = vhosts::id_of(&state, &vhost_name).await?;
     let missing = |QueueNotFound| Problem::queue_not_found(&name);
     let request = ShowSettings {

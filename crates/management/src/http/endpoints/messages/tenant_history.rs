@@ -3,12 +3,12 @@
 use axum::extract::{Path, RawQuery};
 use serde::Deserialize;
 use tanda_api::tenant::ForgottenHistory;
-use tanda_model::{Feature, manage::messages::ForgetTenant};
+use tanda_model::manage::messages::ForgetTenant;
 
 use super::{QueuePath, ReadableQueue, browse, peek};
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
-use crate::http::protocol::{Answer, Json, Parameter, Problem, Query, bad, long_key};
+use crate::http::protocol::{Answer, Json, Parameter, Query, bad, long_key};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
 
@@ -44,11 +44,6 @@ async fn forget(
     let key = long_key::resolve(&key, &body)?;
     if key.is_empty() {
         return Err(bad("the tenant is empty; name a tenant"));
-    }
-    let feature = Feature::KeyOutcomes;
-    if !state.client.supports(feature) {
-        let subject = "forgetting a tenant's history";
-        return Err(Problem::needs_version(subject, feature.version()));
     }
     let object = format!("{}, fairness key {key}", queue.audit_name());
     let request = ForgetTenant {

@@ -6,7 +6,7 @@ use std::{
 };
 
 use tanda_model::{
-    ClusterView, Feature, Ledger,
+    ClusterView, Ledger,
     manage::{
         controls::ControlSummary,
         monitor::{Counter, Depths, QueueSample, Readings, SERVED_QUEUES_MAX, Served, ServedKeys},
@@ -50,7 +50,7 @@ struct Listed {
     ledger: Option<Ledger>,
     work: Option<WorkStats>,
     served: Served,
-    /// `None` if the queue is unused or unavailable, or the cluster is not finalized.
+    /// `None` if the queue is unused or unavailable.
     times: Option<QueueTimes>,
     /// `None` if the counters are unknown, or cannot be attributed to one leader.
     source: Option<CounterOrigin>,
@@ -231,7 +231,7 @@ impl TopQueues {
             types_max,
         };
         let mut scan = QueueScan::begin(client).await;
-        let found = scan.list(Feature::JobTimes, request).await?;
+        let found = scan.list(request).await?;
         let mut found: BTreeMap<_, _> = found.into_iter().map(|it| (it.id, it)).collect();
         for queue in &mut self.listed {
             queue.times = found.remove(&queue.sample.id);

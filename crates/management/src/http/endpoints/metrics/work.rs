@@ -39,7 +39,7 @@ const COUNTERS: [Metric<WorkStats>; 3] = [
 pub(super) struct WorkRow {
     pub(super) labels: Labels,
     pub(super) source: Option<CounterOrigin>,
-    /// `None` if the queue is unavailable, or the cluster is not finalized.
+    /// `None` if the queue is unavailable.
     pub(super) stats: Option<WorkStats>,
 }
 

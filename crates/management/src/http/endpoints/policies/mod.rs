@@ -15,7 +15,7 @@ use tanda_api::policy::{Policy, PolicyDryRun, PolicyStatus, Target};
 use tanda_model::{
     AppliedPolicy, PolicyKind, VhostId, VhostInfo,
     manage::{
-        policy::{ClearPolicy, PolicyEntry},
+        policy::{ClearPolicy, PolicyEntry, SetPolicies},
         routing::SampleExchanges,
     },
     settings::Setting,
@@ -75,7 +75,6 @@ pub(super) fn routes(routes: &mut Routes) {
         routes.delete(&path, "Delete a policy", clear);
         let path = format!("/api/tanda/vhosts/{{vhost}}/{base}/{{name}}");
         routes.get(&path, "Show where a policy applies", status);
-        // These are routes and not a query parameter, which an older broker would ignore.
         let try_set = move |state, auth, path: PolicyPath, body: BufferedBody| async move {
             let Path((vhost, name)) = path;
             of(state, auth)
@@ -217,7 +216,11 @@ impl Policies {
         let entry = self.read_entry(info.id, name, body).await?;
         self.check_entry(&action, &info, &entry).await?;
         let auth = self.changing(&info, entry.id().1, Some(&entry)).await;
-        let result = store::set(&mut self.state.client.clone(), info.id, vec![entry]).await?;
+        let request = SetPolicies {
+            vhost: info.id,
+            entries: vec![entry],
+        };
+        let result = self.state.client.ask(request).await?;
         let is_new = result.map_err(|error| refused(error, || no_vhost(vhost)))?;
         auth.audit_success(&action, &object);
         Ok(put_status(is_new))

@@ -16,7 +16,7 @@ use tanda_api::{
     controls::{Controls, KeyControls, LimitRequest, PauseRequest, ResumeRequest},
 };
 use tanda_model::{
-    Feature, VhostId,
+    VhostId,
     manage::controls::{ControlChange, ControlSummary, SetControl},
 };
 use tanda_session::login::Permission;
@@ -36,7 +36,7 @@ use crate::http::queries::{
 };
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
-use crate::{collections::CollectTree, explain::cooldowns, settings};
+use crate::{collections::CollectTree, explain::cooldowns};
 
 pub(crate) fn routes(routes: &mut Routes) {
     let path = |verb| format!("/api/queues/{{vhost}}/{{name}}/{verb}");
@@ -83,10 +83,6 @@ async fn show(
     let (vhost, name) = path.resolve(&auth);
     auth.check(auth.principal.can_inspect(&vhost, &name), "inspect", &name)?;
     let id = vhosts::id_of(&state, &vhost).await?;
-    if !state.client.supports(Feature::QueueControls) {
-        let found = settings::definition(&mut state.client.clone(), id, &name).await?;
-        found.ok_or_else(|| Problem::queue_not_found(&name))?;
-    }
     let query = Query::read(query.0.as_deref())?;
     let key = long_key::resolve_filter(query.text("fairness_key"), &body)?;
     let key = key.as_deref();
@@ -106,7 +102,7 @@ async fn show(
     });
     let mut keys: BTreeMap<_, _> = keys.map(|it| (it.key.clone(), it)).collect_tree();
     let may_read = (auth.principal).has_permission(tanda_model::Permission::Consume, &vhost, &name);
-    for it in work.into_iter().flat_map(|it| it.cooldowns) {
+    for it in work.cooldowns {
         let mut cooldown = cooldowns::to_json(&it);
         cooldown.error.take_if(|_| !may_read);
         let unlisted = KeyControls {
@@ -213,11 +209,6 @@ impl<'a> ControlEdit<'a> {
                 it.authorize(Permission::Configure, "queue", &name)
             })
             .await?;
-        if !state.client.supports(Feature::QueueControls) {
-            return Err(Problem::needs_finalize(
-                "a pause, or a limit of one tenant,",
-            ));
-        }
         Ok(Self {
             state,
             scope,

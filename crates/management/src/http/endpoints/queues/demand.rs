@@ -2,7 +2,7 @@
 
 use axum::{extract::Path, http::StatusCode};
 use tanda_api::queue::Demand;
-use tanda_model::{Feature, Permission};
+use tanda_model::Permission;
 
 use crate::http::auth::{AuthContext, scope::QueuePath};
 use crate::http::protocol::{Answer, Json, Problem};
@@ -27,8 +27,6 @@ async fn show(state: Api, auth: AuthContext, Path(path): Path<QueuePath>) -> Ans
     auth.check(may, "ShowDemand", &name)?;
     let vhost = vhosts::id_of(&state, &vhost).await?;
     let report = work::report(&state, vhost, &name, None).await?;
-    let report = report
-        .ok_or_else(|| Problem::needs_version("a queue's demand", Feature::WorkStats.version()))?;
     let demand = report.stats.demand.ok_or_else(|| {
         Problem::new(
             StatusCode::SERVICE_UNAVAILABLE,

@@ -2,7 +2,7 @@
 
 use tanda_api::explain::{Explanation, Location};
 use tanda_model::{
-    ConnId, Feature, MessageId, MessageStatus, Millis, Permission, QueueExplanation, QuotaExceeded,
+    ConnId, MessageId, MessageStatus, Millis, Permission, QueueExplanation, QuotaExceeded,
     Resource, Subject, VhostId,
     manage::messages::{Action, MessageReport, OnMessage, Selector},
     manage::policy::ThrottleOverride,
@@ -41,8 +41,8 @@ impl Viewer<'_> {
             ListTasks::Active(TaskKind::Redrive, self.vhost_id).on(self.state, Nodes::All),
         )?;
         missing.extend(also_missing);
-        let (client, defaults) = (&mut self.state.client.clone(), self.state.queue_defaults());
-        let settings = settings::report(client, self.vhost_id, &queue.name, &defaults).await?;
+        let client = &mut self.state.client.clone();
+        let settings = settings::report(client, self.vhost_id, &queue.name).await?;
         let settings = settings.ok_or_else(|| Problem::queue_not_found(&queue.name))?;
         let controls = controls::report(self.state, self.vhost_id, &queue.name).await?;
         let report = self.report(&queue.name, message).await?;
@@ -50,7 +50,6 @@ impl Viewer<'_> {
             .as_ref()
             .and_then(|it| Some(&*it.message.as_ref()?.fairness_key));
         let work = work::report(self.state, self.vhost_id, &queue.name, key).await?;
-        let work = work.unwrap_or_default();
         let jobs = work::jobs(self.state, self.vhost_id, &queue.name).await?;
         let missed = match work.stats.missed_schedules {
             0 => None,
@@ -67,7 +66,7 @@ impl Viewer<'_> {
             settings: &settings,
             controls: &controls,
             work: &work,
-            jobs: &jobs.unwrap_or_default(),
+            jobs: &jobs,
             turns: &turns,
             starvation: starvation.as_ref(),
             failures: &failures,
@@ -135,14 +134,13 @@ impl Viewer<'_> {
         found
     }
 
-    /// `None` at cluster version 1, and if the queue cannot be searched.
+    /// `None` without an ID, and if the queue cannot be searched.
     async fn report(
         &self,
         queue: &str,
         id: Option<MessageId>,
     ) -> Result<Option<MessageReport>, Problem> {
-        let client = &self.state.client;
-        let Some(id) = id.filter(|_| client.supports(Feature::MessageRequests)) else {
+        let Some(id) = id else {
             return Ok(None);
         };
         let request = OnMessage {
@@ -153,7 +151,7 @@ impl Viewer<'_> {
                 payload_bytes_max: 0,
             },
         };
-        Ok(client.ask(request).await?.ok())
+        Ok(self.state.client.ask(request).await?.ok())
     }
 
     fn reached_rate(&self, now: Millis) -> Option<QuotaExceeded> {

@@ -28,7 +28,6 @@ const FAILURE_LISTED_MS: u64 = 600_000;
 /// What the queue has counted for its keys.
 pub(super) struct KeyActivity {
     pub(super) served: Served,
-    /// Empty until the cluster is finalized.
     pub(super) jobs: Box<JobReport>,
 }
 

@@ -162,13 +162,11 @@ async fn inspect(
     let queue = QueueRef::watch(&state, &auth, &vhost, &name, "inspect").await?;
     let details = queue.details().await?;
     let alarms = state.node.alarms();
-    let stats = work::report(&state, queue.vhost, &name, None)
-        .await?
-        .map(|it| it.stats);
+    let stats = work::report(&state, queue.vhost, &name, None).await?.stats;
     Ok(Json(Details {
-        demand: stats.and_then(|it| it.demand).map(work::describe_demand),
-        schedules: stats.map(|it| it.schedules),
-        ledger: queue.ledger().await?.as_ref().map(json::ledger),
+        demand: stats.demand.map(work::describe_demand),
+        schedules: Some(stats.schedules),
+        ledger: Some(json::ledger(&queue.ledger().await?)),
         ..json::details(&vhost, &details, alarms)
     }))
 }
@@ -196,22 +194,17 @@ async fn stats(
     };
     let served = state.client.ask(request).await?.pop().unwrap_or_default();
     let jobs = work::jobs(&state, queue.vhost, &name).await?;
-    let activity = KeyActivity {
-        served,
-        jobs: jobs.unwrap_or_default(),
-    };
+    let activity = KeyActivity { served, jobs };
     let report = work::shares(&state, queue.vhost, &name).await?;
     // A queue may have a million keys.
     let stats = blocking::run(move || {
         let mut stats = json::stats(&stats);
-        let shares = report.map(|it| shares::Shares::new(*it, &activity));
+        let shares = shares::Shares::new(*report, &activity);
         match key {
             Some(key) => activity.select(&mut stats, &key),
             None => activity.add_to(&mut stats, top),
         }
-        if let Some(it) = shares {
-            it.add_to(&mut stats);
-        }
+        shares.add_to(&mut stats);
         stats
     });
     Ok(Json(stats.await?))

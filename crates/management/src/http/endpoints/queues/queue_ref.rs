@@ -2,7 +2,7 @@
 
 use tanda_api::rabbit_queue::{ListedQueue, Queue};
 use tanda_model::{
-    Feature, Permission, QueueDetails, QueueLedger, QueueNotFound, VhostId,
+    Permission, QueueDetails, QueueLedger, QueueNotFound, VhostId,
     admin::admin_call,
     manage::{
         consumers::CONSUMERS_MAX,
@@ -91,16 +91,13 @@ impl<'a> QueueRef<'a> {
         sample.ok_or_else(|| self.not_found())
     }
 
-    pub(super) async fn ledger(&self) -> Result<Option<QueueLedger>, Problem> {
-        if !self.state.client.supports(Feature::Ledger) {
-            return Ok(None);
-        }
+    pub(super) async fn ledger(&self) -> Result<QueueLedger, Problem> {
         let request = ReadLedger {
             vhost: self.vhost,
             name: self.name.to_owned(),
         };
         let ledger = self.state.client.ask(request).await?;
-        ledger.ok_or_else(|| self.not_found()).map(Some)
+        ledger.ok_or_else(|| self.not_found())
     }
 
     pub(super) async fn describe(

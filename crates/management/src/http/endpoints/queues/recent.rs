@@ -59,9 +59,8 @@ async fn show(
     let now = state.clock.now();
     let sample = queue.sample().await?;
     let leader = cluster::view(&state).and_then(|it| it.leader_of(sample.group));
-    let jobs = work::jobs(&state, queue.vhost, &name).await?;
-    let outcomes = jobs.map(|it| it.outcomes);
-    let present = Point::of(&sample, leader, now).with_outcomes(outcomes.as_ref());
+    let outcomes = work::jobs(&state, queue.vhost, &name).await?.outcomes;
+    let present = Point::of(&sample, leader, now).with_outcomes(&outcomes);
     let age_ms = period.age_ms + period.rate_window_ms();
     let timeline = longest_timeline(&state, QueueKey::of(&sample), age_ms).await?;
     let wall_now = state.clock.wall_offset().to_wall(now);
@@ -69,13 +68,11 @@ async fn show(
         let timeline = timeline.ending_with(present).shifted(now, wall_now);
         period.samples(&timeline, wall_now.0)
     });
+    let ledger = outcomes.ledger;
+    let length = ledger.arrived.saturating_sub(ledger.departed_total());
     Ok(Json(QueueHistory {
         samples: samples.await?,
-        ledger: outcomes.map(|it| {
-            let ledger = it.ledger;
-            let length = ledger.arrived.saturating_sub(ledger.departed_total());
-            json::ledger(&QueueLedger { length, ledger })
-        }),
+        ledger: json::ledger(&QueueLedger { length, ledger }),
     }))
 }
 

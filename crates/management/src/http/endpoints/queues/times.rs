@@ -32,7 +32,6 @@ async fn show(state: Api, auth: AuthContext, Path(path): Path<QueuePath>) -> Ans
         vhost: vhosts::id_of(&state, &vhost).await?,
         name: name.clone(),
     };
-    times::require(&state, "a queue's times")?;
     let report = state.client.ask(request).await?;
     let report = *report.map_err(|QueueNotFound| Problem::queue_not_found(&name))?;
     let recent = |it: &Periods| times::percentiles(&it.last_hour, &it.last_day);

@@ -3,7 +3,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use tanda_model::{Feature, Millis, StateKind, VhostId, manage::work::SampleVhostMemory};
+use tanda_model::{Millis, StateKind, VhostId, manage::work::SampleVhostMemory};
 
 use crate::collections;
 use crate::http::{monitor::Monitor, queries::scan::QueueScan};
@@ -19,7 +19,7 @@ impl FullVhost {
     /// `None` if the broker does not answer.
     pub(super) async fn of_all(monitor: &Monitor) -> Option<BTreeMap<VhostId, Self>> {
         let mut scan = QueueScan::begin(&monitor.deps.client).await;
-        let found = scan.list(Feature::VhostMemory, |from| SampleVhostMemory { from });
+        let found = scan.list(|from| SampleVhostMemory { from });
         let mut sums = BTreeMap::<_, BTreeMap<_, u64>>::new();
         for (vhost, kind, bytes) in found.await.ok()? {
             *sums.entry(vhost).or_default().entry(kind).or_default() += bytes;

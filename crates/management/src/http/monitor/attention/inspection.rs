@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use tanda_api::attention::AttentionSubject;
 use tanda_model::{
-    Content, Feature, HeldGroup, MessageId, MessageStatus, Millis, QueueExplanation, QueueId,
-    VhostId,
+    Content, HeldGroup, MessageId, MessageStatus, Millis, QueueExplanation, QueueId, VhostId,
     admin::admin_call,
     content::due_time::DueTime,
     manage::{
@@ -86,10 +85,10 @@ impl Inspection {
             message: None,
         };
         let work = work::report(&monitor.deps, vhost, &trend.name, None).await;
-        let work = work.ok()?.unwrap_or_default();
+        let work = work.ok()?;
         let jobs = work::jobs(&monitor.deps, vhost, &trend.name).await;
         let inspector = Inspector {
-            jobs: jobs.ok()?.unwrap_or_default(),
+            jobs: jobs.ok()?,
             queue: monitor.deps.client.ask(request).await.ok()?.ok()?,
             controls: controls::report(&monitor.deps, vhost, &trend.name)
                 .await
@@ -397,9 +396,7 @@ impl Inspector<'_> {
     /// The header `eta` of the oldest delivery, if that is old enough to matter.
     async fn oldest_eta(&self) -> Option<Vec<u8>> {
         let client = &self.deps.client;
-        if self.state().oldest_lease_ms()? < self.threshold_ms
-            || !client.supports(Feature::MessageRequests)
-        {
+        if self.state().oldest_lease_ms()? < self.threshold_ms {
             return None;
         }
         let request = OnMessage {

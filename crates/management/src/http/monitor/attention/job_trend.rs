@@ -31,8 +31,7 @@ pub(super) struct JobTrend {
     counts: JobCounts,
     rejected: u64,
     usual_ms: u64,
-    /// `None` before `cluster finalize`.
-    pub(super) is_usual_known: Option<bool>,
+    pub(super) is_usual_known: bool,
 }
 
 /// A period in which messages have waited for retries, and no more jobs have succeeded than failed.
@@ -126,7 +125,7 @@ impl JobTrend {
         } else {
             usual_ms.max(self.usual_ms)
         };
-        self.is_usual_known = Some(is_known || self.is_usual_known == Some(true));
+        self.is_usual_known |= is_known;
     }
 
     /// Whether every job that has ended without an acknowledgement was deferred.
@@ -147,11 +146,11 @@ impl JobTrend {
     /// How long a job may take. A queue's first jobs get longer, because they may be usual.
     pub(super) fn job_ms_max(&self, delays: Delays, threshold_ms: u64) -> u64 {
         let thresholds = match (delays, self.is_usual_known) {
-            (Delays::Messages, Some(false)) => 4,
-            (Delays::Consumer | Delays::Nothing, Some(false)) => 30,
-            (Delays::Messages, _) => 1,
-            (Delays::Consumer, _) => 5,
-            (Delays::Nothing, _) => 10,
+            (Delays::Messages, false) => 4,
+            (Delays::Consumer | Delays::Nothing, false) => 30,
+            (Delays::Messages, true) => 1,
+            (Delays::Consumer, true) => 5,
+            (Delays::Nothing, true) => 10,
         };
         self.usual_ms_max(thresholds * threshold_ms)
     }

@@ -37,7 +37,7 @@ impl OverdueJobs {
             return Some(false);
         }
         if !self.reports.contains_key(&queue) && self.reports.len() < QUEUES_MAX {
-            let report = work::jobs(deps, queue.0, &queue.1).await.ok().flatten();
+            let report = work::jobs(deps, queue.0, &queue.1).await.ok();
             self.reports.insert(queue.clone(), report);
         }
         let report = self.reports.get(&queue)?.as_ref()?;

@@ -39,8 +39,8 @@ impl PurposeGuess<'_> {
     /// `None` if the queue does not answer.
     pub(super) async fn run(&self, was_consumed: bool) -> Option<Purpose> {
         let details = &self.queue.details;
-        let (mut client, defaults) = (self.deps.client.clone(), self.deps.queue_defaults());
-        let report = settings::report(&mut client, self.vhost, &self.queue.name, &defaults);
+        let mut client = self.deps.client.clone();
+        let report = settings::report(&mut client, self.vhost, &self.queue.name);
         let report = report.await.ok()??;
         let needs_consumer = match settings::effective_value(&report, Setting::NeedsConsumer) {
             Some(value) => *value == SettingValue::Flag(true),

@@ -100,7 +100,7 @@ impl Rules<'_> {
     fn delays(&self) -> Delays {
         let (trend, depths) = (self.trend, &self.trend.depths);
         let is_prefetched = depths.unacked > RUNNING_JOBS_MAX * depths.consumers.max(1)
-            && trend.jobs.is_usual_known == Some(false)
+            && !trend.jobs.is_usual_known
             && !self.inspection().is_some_and(|it| it.holds_scheduled_task);
         let has_waiting = trend
             .waiting_since

@@ -4,12 +4,12 @@
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
 
 use tanda_api::attention::AttentionSubject;
+use tanda_model::Millis;
 use tanda_model::manage::times::LateAcks;
 use tanda_model::manage::work::{
     SampleFailures, SampleJobBatches, SampleLateAcks, SampleStarvation, SampleThrottleFaults,
     SampleTimingFaults, Selection, WorkStats,
 };
-use tanda_model::{Feature, Millis};
 use tokio::time::{Instant, timeout_at};
 
 use super::{
@@ -106,7 +106,7 @@ impl WorkProblems {
         monitor: &Monitor,
     ) -> Option<()> {
         let mut scan = QueueScan::begin(&monitor.deps.client).await;
-        let found = scan.list(Feature::FailureFindings, |from| SampleFailures { from });
+        let found = scan.list(|from| SampleFailures { from });
         let found = found.await.ok()?;
         let (previous, now) = (monitor.attention.snapshot(), monitor.deps.clock.now());
         for (vhost, name, report) in found {
@@ -162,23 +162,21 @@ impl WorkProblems {
                 own.independent.push(it);
             }
         };
-        let found = scan.list(Feature::ThrottleFaults, |from| SampleThrottleFaults {
-            from,
-        });
+        let found = scan.list(|from| SampleThrottleFaults { from });
         for faults in found.await.ok()? {
             let conditions = throttle_faults::conditions(&faults, now);
             conditions.for_each(|it| add(faults.vhost, &faults.name, it));
         }
-        let found = scan.list(Feature::Starvation, |from| SampleStarvation { from });
+        let found = scan.list(|from| SampleStarvation { from });
         for (vhost, name, starvation) in found.await.ok()? {
             add(vhost, &name, throttle_faults::starved(starvation, now));
         }
-        let found = scan.list(Feature::TimingFaults, |from| SampleTimingFaults { from });
+        let found = scan.list(|from| SampleTimingFaults { from });
         for faults in found.await.ok()? {
             let conditions = timing_faults::conditions(&faults, now, threshold_ms);
             conditions.for_each(|it| add(faults.vhost, &faults.name, it));
         }
-        let found = scan.list(Feature::JobTimes, |from| SampleLateAcks { from });
+        let found = scan.list(|from| SampleLateAcks { from });
         for LateAcks {
             vhost,
             name,
@@ -197,7 +195,7 @@ impl WorkProblems {
             condition.subject = Some(Arc::new(subject));
             add(vhost, &name, condition);
         }
-        let found = scan.list(Feature::JobBatches, |from| SampleJobBatches { from });
+        let found = scan.list(|from| SampleJobBatches { from });
         for summary in found.await.ok()? {
             let (vhost, name) = (summary.vhost, Arc::clone(&summary.queue));
             for it in job_batches::conditions(summary, now, threshold_ms) {
@@ -222,7 +220,7 @@ impl Details {
     async fn ask(deps: &ApiDeps, QueueName { vhost, name }: &QueueName, stats: WorkStats) -> Self {
         let (mut cooling, mut missed, mut has_other_work) = (None, None, false);
         if stats.cooling_keys > 0
-            && let Ok(Some(report)) = work::report(deps, *vhost, name, None).await
+            && let Ok(report) = work::report(deps, *vhost, name, None).await
         {
             let (keys, demand) = (&report.cooldowns, report.stats.demand);
             has_other_work = demand.is_some_and(|it| it.demand > it.in_flight.max(1));

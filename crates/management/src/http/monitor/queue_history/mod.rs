@@ -87,8 +87,7 @@ impl QueueHistory {
 
     pub(super) fn on_slice(&self, round: &Round, slice: &SampledSlice) {
         for sample in &slice.queues {
-            let outcomes = round.has_outcomes.then(|| sample.outcomes());
-            let point = Point::of(sample, slice.leader, slice.at).with_outcomes(outcomes);
+            let point = Point::of(sample, slice.leader, slice.at).with_outcomes(sample.outcomes());
             // Locked for each queue, so that a request does not wait for a whole slice.
             let mut table = self.table.lock();
             let share = self.budget_bytes / table.changing.max(1);

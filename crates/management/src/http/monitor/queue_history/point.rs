@@ -18,17 +18,12 @@ pub(crate) struct Point {
     pub(crate) lengths: [u64; 7],
     /// Indexed by [`Counter`].
     pub(crate) counters: [u64; Counter::COUNT],
-    /// 1 if `retrying` and `outcomes` are known. It is a number because the encoding takes numbers.
-    #[serde(default)]
+    /// 1 if `retrying`, `outcomes` and `jobs` are known. The encoding takes only numbers.
     pub(super) has_outcomes: u64,
-    #[serde(default)]
     pub(super) retrying: u64,
-    #[serde(default)]
     pub(super) outcomes: OutcomeTotals,
-    /// 1 if the point is from a node whose release does not keep `jobs`.
-    #[serde(default = "one")]
-    pub(super) lacks_jobs: u64,
-    #[serde(default)]
+    /// Always 0. A node of release 0.1.6 ignores `jobs` without it.
+    lacks_jobs: u64,
     pub(super) jobs: JobTotals,
     /// The number of gaps so far. The time between two points is known if they agree on it, so
     /// dropping points never hides a gap.
@@ -58,11 +53,7 @@ impl Point {
         }
     }
 
-    /// `None` leaves them unknown.
-    pub(crate) fn with_outcomes(self, outcomes: Option<&Outcomes>) -> Self {
-        let Some(outcomes) = outcomes else {
-            return self;
-        };
+    pub(crate) fn with_outcomes(self, outcomes: &Outcomes) -> Self {
         let [_, _, _, delayed, ..] = self.lengths;
         Self {
             has_outcomes: 1,
@@ -84,7 +75,7 @@ impl Point {
     }
 
     pub(crate) fn jobs(&self) -> Option<JobTotals> {
-        (self.has_outcomes == 1 && self.lacks_jobs == 0).then_some(self.jobs)
+        (self.has_outcomes == 1).then_some(self.jobs)
     }
 
     /// Makes this the point after `last`. A restart of the counters is a gap too, because the last
@@ -147,10 +138,5 @@ impl Point {
             .chain([&mut self.gaps, &mut self.group, &mut self.leader])
             .chain([&mut self.has_outcomes])
             .chain(self.jobs.fields())
-            .chain([&mut self.lacks_jobs])
     }
-}
-
-const fn one() -> u64 {
-    1
 }

@@ -15,7 +15,6 @@ struct Rounds {
     history: QueueHistory,
     now: Millis,
     leader: NodeId,
-    has_outcomes: bool,
 }
 
 impl Rounds {
@@ -24,7 +23,6 @@ impl Rounds {
             history: QueueHistory::new((budget_bytes * MEMORY_LIMIT_DIVISOR) as u64),
             now: Millis(0),
             leader: NodeId(1),
-            has_outcomes: true,
         }
     }
 
@@ -38,7 +36,6 @@ impl Rounds {
             started_at: Millis(self.now.0 + elapsed_ms),
             previous_started_at: self.now,
             interval_ms: 5000,
-            has_outcomes: self.has_outcomes,
             ..Round::default()
         };
         self.now = round.started_at;
@@ -134,18 +131,18 @@ fn counters_rise_evenly_and_continue_after_a_change_of_leader() {
 #[test]
 fn outcomes_rise_evenly_and_are_not_counted_twice_after_a_change_of_leader() {
     let mut rounds = Rounds::new(1 << 20);
-    for (leader, expired) in [(1, None), (1, Some(10)), (1, Some(60)), (2, Some(70))] {
-        (rounds.leader, rounds.has_outcomes) = (NodeId(leader), expired.is_some());
+    for (leader, expired) in [(1, 0), (1, 10), (1, 60), (2, 70)] {
+        rounds.leader = NodeId(leader);
         let mut sample = queue(1, 0, 0);
         let ledger = &mut sample.outcomes.get_or_insert_default().ledger;
-        ledger.add_departures(DepartureReason::DroppedExpired, expired.unwrap_or(0));
+        ledger.add_departures(DepartureReason::DroppedExpired, expired);
         rounds.next(vec![sample]);
     }
     let present = Point::of(&queue(1, 0, 0), Some(NodeId(2)), Millis(22_000));
     let timeline = rounds.timeline(1).ending_with(present);
     let dropped = |seconds: u64| Some(timeline.at(seconds * 1000)?.outcomes()?.dropped);
     assert_eq!([10, 12, 15, 20].map(dropped), [10, 30, 60, 70].map(Some));
-    assert_eq!([5, 7, 17].map(dropped), [None; 3]);
+    assert_eq!(dropped(17), None);
     let is_unbroken = |start_ms| rounds.timeline(1).is_unbroken_since(start_ms);
     assert_eq!([0, 10_000, 20_000].map(is_unbroken), [false, false, true]);
 }
@@ -186,20 +183,6 @@ fn a_sample_without_outcomes_has_the_retries_of_the_newest_point() {
     assert_eq!(rounds.history.retrying(&sample), Some(5));
     sample.depths.delayed = 2;
     assert_eq!(rounds.history.retrying(&sample), Some(2));
-}
-
-#[test]
-fn a_point_from_a_node_without_outcomes_has_none() {
-    let mut json = serde_json::json!({
-        "at_ms": 1, "lengths": [3, 0, 0, 3, 0, 0, 0], "counters": [0, 0, 0, 0, 0, 0, 0, 0, 0, 0],
-        "gaps": 0, "group": 1, "leader": 1,
-    });
-    let point: Point = serde_json::from_value(json.clone()).unwrap();
-    assert_eq!((point.retrying(), point.outcomes()), (None, None));
-
-    json["has_outcomes"] = 1.into();
-    let point: Point = serde_json::from_value(json).unwrap();
-    assert_eq!((point.retrying(), point.jobs()), (Some(0), None));
 }
 
 #[test]

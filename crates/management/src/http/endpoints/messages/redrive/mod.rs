@@ -56,7 +56,7 @@ async fn start(
         steps: RedriveSteps {
             vhost: queue.vhost_name.clone(),
             origin: start.filter.origin.clone(),
-            filter: filter::read(&state, start.filter)?,
+            filter: filter::read(start.filter)?,
             to: start.to,
             reclassify: reclassify(start.reclassify)?,
             destinations: BTreeSet::new(),

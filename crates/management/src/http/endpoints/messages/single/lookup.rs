@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use tanda_model::{
-    Feature, KeyKind,
+    KeyKind,
     manage::{
         browse::MessageState,
         messages::{
@@ -75,11 +75,7 @@ impl<'a> Lookup<'a> {
         queue: &ReadableQueue,
     ) -> Result<Option<KeyOutcome>, Problem> {
         let client = &self.state.client;
-        let key = self
-            .key
-            .clone()
-            .filter(|_| client.supports(Feature::KeyOutcomes));
-        let (Some(selector), Identifier::Id(id)) = (key, &self.identifier) else {
+        let (Some(selector), Identifier::Id(id)) = (self.key.clone(), &self.identifier) else {
             return Ok(None);
         };
         let request = ShowOutcome {

@@ -17,7 +17,7 @@ use axum::{
 };
 use tanda_api::message::{MessageDetails, MessageEvent, MessageHistory};
 use tanda_model::{
-    Feature, MessageId, Permission,
+    MessageId, Permission,
     manage::messages::{Action, EventKind, HistoryEvent, MessageReport},
 };
 
@@ -32,7 +32,7 @@ use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
 use crate::http::peers::Missing;
 use crate::http::protocol::Problem;
-use crate::http::queries::{require_held_keys, require_key_removal};
+use crate::http::queries::require_held_keys;
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
 use crate::http::views::clients::Clients;
@@ -62,7 +62,7 @@ async fn show(
 ) -> Details {
     let queue = ReadableQueue::open(&state, &auth, path, "ShowMessage").await?;
     let options = Options::read(id, &uri, &body, options::SHOW)?;
-    let request = MessageRequest::new(&state, auth.clone(), queue.clone(), options.clone())?;
+    let request = MessageRequest::new(&state, auth.clone(), queue.clone(), options.clone());
     match request.show().await {
         Err(problem) if matches!(problem.code, "message_not_found" | "keys_not_indexed") => {
             let named = Box::pin(named_in_queue::show(&state, auth, queue, options)).await;
@@ -90,7 +90,7 @@ async fn cancel(
         true => Action::CancelAndForget { force },
         false => Action::Cancel { force },
     };
-    let mut request = MessageRequest::new(&state, auth, queue, options)?;
+    let mut request = MessageRequest::new(&state, auth, queue, options);
     let mut report = request.change(ACTION, action).await?;
     let had_left = report.message.take().is_none();
     let (missing, Json(details)) = request.respond(report).await?;
@@ -114,7 +114,7 @@ async fn release(
     const ACTION: &str = "ReleaseMessage";
     let queue = ReadableQueue::open(&state, &auth, path, ACTION).await?;
     let options = Options::read(id, &uri, &body, options::RELEASE)?;
-    let mut request = MessageRequest::new(&state, auth, queue, options)?;
+    let mut request = MessageRequest::new(&state, auth, queue, options);
     let mut report = request.change(ACTION, Action::Release).await?;
     // The release is durable, so a failed read must not fail the request.
     if let Ok(after) = request.read().await {
@@ -132,29 +132,15 @@ struct MessageRequest<'a> {
 }
 
 impl<'a> MessageRequest<'a> {
-    fn new(
-        state: &'a ApiState,
-        auth: AuthContext,
-        queue: ReadableQueue,
-        options: Options,
-    ) -> Result<Self, Problem> {
-        if !state.client.supports(Feature::MessageRequests) {
-            return Err(Problem::needs_finalize("a request about a single job"));
-        }
-        let feature = Feature::KeyOutcomes;
-        if options.outcome && !state.client.supports(feature) {
-            return Err(Problem::needs_version("a job's outcome", feature.version()));
-        }
-        let has_keys = matches!(options.identifier, Identifier::Keys { .. });
-        require_key_removal(state, options.forget_key || has_keys)?;
+    fn new(state: &'a ApiState, auth: AuthContext, queue: ReadableQueue, options: Options) -> Self {
         let lookup = Lookup::new(state, options.identifier.clone());
-        Ok(Self {
+        Self {
             state,
             auth,
             queue,
             options,
             lookup,
-        })
+        }
     }
 
     async fn show(mut self) -> Details {

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use tanda_model::{
-    Content, Feature,
+    Content,
     manage::{
         browse::{Filter, Peek},
         tenant::{KeyMatch, NamedJob},
@@ -42,7 +42,7 @@ impl NamedSearch<'_> {
     /// The caller must be permitted to read `waiting_in`, and must check the queues of the result.
     pub(super) async fn run(&self, waiting_in: &[&str]) -> Result<Vec<NamedJob>, Problem> {
         // SDKs poll with stored keys.
-        if !self.state.client.supports(Feature::TenantSearches) || is_stored(self.idempotency_key) {
+        if is_stored(self.idempotency_key) {
             return Ok(Vec::new());
         }
         let mut names = BTreeSet::new();

@@ -53,16 +53,15 @@ pub(super) async fn show(
         )));
     }
     options.identifier = search.identifier(jobs.first()?);
-    let request = MessageRequest::new(state, auth, queue, options).ok()?;
+    let request = MessageRequest::new(state, auth, queue, options);
     Some(request.show().await)
 }
 
 /// Programs poll for the 404 of a finished job, which must stay cheap in other queues.
 async fn has_types(state: &ApiState, queue: &ReadableQueue) -> bool {
     let mut client = state.client.clone();
-    let defaults = state.queue_defaults();
     let source = queue.name.strip_suffix(".dlq").unwrap_or(&queue.name);
-    let report = settings::report(&mut client, queue.vhost, source, &defaults).await;
+    let report = settings::report(&mut client, queue.vhost, source).await;
     let report = report.ok().flatten();
     report.is_some_and(|it| effective_value(&it, Setting::TypeHeader).is_some())
 }

@@ -172,7 +172,7 @@ impl<'a> JobSearch<'a> {
             vhost_name: self.scan.vhost_name.clone(),
             name: name.clone(),
         };
-        let request = MessageRequest::new(self.state, self.auth.clone(), queue, options)?;
+        let request = MessageRequest::new(self.state, self.auth.clone(), queue, options);
         let found = match request.show().await {
             Ok((_, Json(found))) => found,
             Err(problem) if problem.status == StatusCode::NOT_FOUND => MessageDetails::default(),

@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use tanda_api::event::{Event, EventKind};
 use tanda_api::policy::Loss;
 use tanda_model::{
-    CreateQueueError, Feature, Subject, UpdateQueueError, VhostId, VhostInfo,
+    CLUSTER_VERSION, CreateQueueError, Subject, UpdateQueueError, VhostId, VhostInfo,
     admin::admin_call,
     manage::settings::{ChangeSettings, DefineQueue},
     settings::{Changes, QueueDefinition, QueueType, Setting, SettingValue, Values},
@@ -47,11 +47,6 @@ impl<'a> Edit<'a> {
                 it.authorize(Permission::Configure, "queue", name)
             })
             .await?;
-        if !state.client.supports(Feature::AllSettings) {
-            return Err(Problem::needs_finalize(
-                "creating or changing a queue by its settings",
-            ));
-        }
         Ok(Self {
             state,
             scope,
@@ -63,7 +58,7 @@ impl<'a> Edit<'a> {
 
     pub(super) async fn create(self, values: Values) -> Result<(), Problem> {
         self.authorize_changes(&values.clone().into())?;
-        let values = self.stored(&values.into(), &Values::default())?.values();
+        let values = stored(&values.into(), &Values::default())?.values();
         if !self.define(self.name, values).await? {
             let name = self.name;
             let (code, message) = match self.definition(name).await? {
@@ -157,16 +152,11 @@ impl<'a> Edit<'a> {
         self.scope
             .require_owner(self.state, self.vhost, self.name)
             .await?;
-        *changes = self.stored(changes, &current.values)?;
+        *changes = stored(changes, &current.values)?;
         complete_route(changes, &current);
         let target = self.name_dead_letter_queue(changes, &current)?;
         self.authorize_changes(changes)?;
         Ok((current, target))
-    }
-
-    fn stored(&self, changes: &Changes, current: &Values) -> Result<Changes, Problem> {
-        let stored = changes.stored(current, self.state.client.cluster_version());
-        stored.map_err(|it| bad(it.problem))
     }
 
     /// The settings after valid changes.
@@ -308,4 +298,9 @@ fn refused(refusal: Refusal) -> Problem {
         Refusal::Missing(text) => Problem::not_found(text),
         Refusal::Invalid(text) => bad(text),
     }
+}
+
+fn stored(changes: &Changes, current: &Values) -> Result<Changes, Problem> {
+    let stored = changes.stored(current, CLUSTER_VERSION);
+    stored.map_err(|it| bad(it.problem))
 }

@@ -30,8 +30,8 @@ pub(super) async fn show(
         let may_read = |_| permits.authorize(Permission::Read, "queue", &name);
         scope.may_publish(&name).or_else(may_read)
     });
-    let (id, defaults) = (id.await?, state.queue_defaults());
-    let report = settings::report(&mut state.client.clone(), id, &name, &defaults).await?;
+    let id = id.await?;
+    let report = settings::report(&mut state.client.clone(), id, &name).await?;
     let report = report.ok_or_else(|| Problem::queue_not_found(&name))?;
     let value = |setting| effective_value(&report, setting);
     let key = |setting| value(setting).and_then(SettingValue::to_key);

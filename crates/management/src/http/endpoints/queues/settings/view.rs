@@ -61,7 +61,6 @@ pub(super) fn table(defaults: &Defaults, presets: &Presets) -> SettingTable {
             fixed: spec.is_fixed,
             operator_key: spec.is_operator_key,
             source_only: spec.is_source_only,
-            declarable_in_upgrade: spec.is_legacy_argument || spec.is_fixed,
         }
     };
     SettingTable {
@@ -90,8 +89,7 @@ pub(crate) async fn delivery_limit(
     state: &ApiState,
     queue: &QueueSample,
 ) -> Result<Option<DeliveryLimit>, Problem> {
-    let (mut client, defaults) = (state.client.clone(), state.queue_defaults());
-    let report = settings::report(&mut client, queue.vhost, &queue.name, &defaults).await?;
+    let report = settings::report(&mut state.client.clone(), queue.vhost, &queue.name).await?;
     let report = report.ok_or_else(|| Problem::queue_not_found(&queue.name))?;
     let found = settings::effective_value(&report, Setting::DeliveryLimit);
     let limit = found.and_then(|it| u32::try_from(it.as_integer()?).ok());
@@ -108,8 +106,8 @@ pub(super) async fn of_queue(
     vhost: String,
     name: String,
 ) -> Answer<Settings> {
-    let (id, defaults) = (vhosts::id_of(state, &vhost).await?, state.queue_defaults());
-    let report = settings::report(&mut state.client.clone(), id, &name, &defaults).await?;
+    let id = vhosts::id_of(state, &vhost).await?;
+    let report = settings::report(&mut state.client.clone(), id, &name).await?;
     let inspect = admin_call::InspectQueue {
         vhost: id,
         name: name.clone(),
@@ -119,6 +117,7 @@ pub(super) async fn of_queue(
     let mut looping = batch_loops(state, id, &name, &report).await;
     looping.retain(|it| viewer.has_any_permission(&vhost, it));
     let warning = |it: &String| format!("queue {it:?} {}", batch_loops::PROBLEM);
+    let defaults = state.queue_defaults();
     let own = Resolver::new(&report.definition, None, &defaults);
     let dedup_need = DedupNeed::of(&report, state.client.is_replicated());
     let settings = report.effective.iter().map(|(setting, value, source)| {
@@ -206,7 +205,7 @@ fn unmet_need(report: &SettingsReport, setting: Setting, source: Source) -> Opti
         (need, value(setting).is_some())
     } else if value(setting).is_some_and(|it| KeyValue(setting, it).ignores_tenant_header()) {
         let need = "a tenant from the publisher or a script, as in release 0.1.3; to use the \
-                    queue's header too, unset the key and set it again after the upgrade";
+                    queue's header too, unset the key and set it again";
         (need, value(Setting::FairnessKey).is_none())
     } else {
         return None;
