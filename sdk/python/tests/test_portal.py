@@ -8,7 +8,8 @@ from contextlib import suppress
 import pytest
 
 from tanda._future import resolve
-from tanda._portal import Pipeline, Portal
+from tanda._pipeline import Pipeline
+from tanda._portal import Portal
 
 
 @pytest.fixture

@@ -9,7 +9,8 @@ from ._arguments import Duration, to_seconds
 from ._errors import ClosedError
 from ._future import Future
 from ._options import State
-from ._portal import InnerClient, Pipeline, Portal
+from ._pipeline import InnerClient, Pipeline
+from ._portal import Portal
 
 
 class Backend[C: InnerClient, A, T]:

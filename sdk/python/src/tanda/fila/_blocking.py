@@ -12,10 +12,11 @@ from typing import TYPE_CHECKING, Self, Unpack
 from .._arguments import Duration, require_count, to_seconds
 from .._backend import Backend, Backends
 from .._errors import ClosedError, InvalidArgumentError, TandaError
+from .._facade import Facade, blocking, receive
 from .._fork import inherited_error
 from .._future import Future
 from .._options import PRIORITY_HEADER, TTL_HEADER, Options, State
-from .._portal import Facade, Portal, blocking, receive
+from .._portal import Portal
 from ._admin import AsyncAdmin
 from ._batcher import Item
 from ._client import DEFAULT_ADDRESS, AsyncClient

@@ -8,9 +8,10 @@ from typing import Self, Unpack
 from .._arguments import Duration
 from .._backend import Backend, Backends
 from .._errors import ClosedError, TandaError
+from .._facade import Facade, blocking, receive
 from .._future import Future
 from .._options import Options, State
-from .._portal import Facade, Portal, blocking, receive
+from .._portal import Portal
 from ._client import DEFAULT_URL, Arguments, AsyncClient
 from ._message import Delivery, Message
 from ._subscription import AsyncSubscription
