@@ -157,7 +157,7 @@ def test_a_failed_write_leaves_the_replies_readable() -> None:
 def test_the_delay_between_attempts_stays_short_while_calls_may_wait(
     start: Start, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("tanda._supervisor._LONGEST_EARLY_DELAY", 0.002)
+    monkeypatch.setattr("tanda._reconnector._LONGEST_EARLY_DELAY", 0.002)
     scene = start(reconnect_delay=(0.001, HOUR), reconnect_wait=HOUR)
     scene.take_down()
     until(lambda: scene.peer.refused > 20)

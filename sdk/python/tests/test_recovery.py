@@ -9,7 +9,7 @@ from test_clients import broker, error_body, ignore_fire
 
 import tanda
 from tanda import fila, firemq
-from tanda._supervisor import Supervisor
+from tanda._reconnector import Supervisor
 from tanda.fila._wire import ErrorCode, Op
 from tanda.firemq._wire import Op as FireOp
 

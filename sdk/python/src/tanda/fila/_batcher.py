@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from math import inf
 from time import monotonic
 
+from .._cancel import cancel_all
 from .._errors import ClosedError, ConnectionLostError, ProtocolError, ServerError, TandaError
 from .._future import AnyFuture, reject, resolve
 from .._loop import deferrer
-from .._supervisor import cancel_all
 from .._window import Window
 from . import _wire as wire
 from ._lease import Lease, lease_lost

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Self, Unpack
 from .._arguments import Duration, to_seconds, to_timeout
 from .._fork import keep_inherited
 from .._options import PRIORITY_HEADER, TTL_HEADER, Options, Settings, State
-from .._supervisor import Supervisor
+from .._reconnector import Supervisor
 from ._admin import AsyncAdmin
 from ._consumer import AsyncConsumer
 from ._producer import AsyncProducer

@@ -6,7 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from .._arguments import Duration, require_count, to_seconds, to_timeout
-from .._supervisor import cancel_all
+from .._cancel import cancel_all
 from ._delivery import AsyncDelivery, Leases
 from ._handler import check_handler
 from ._job import JobContext, Runner

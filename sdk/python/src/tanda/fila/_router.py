@@ -6,6 +6,7 @@ from contextlib import suppress
 from time import monotonic
 from urllib.parse import urlsplit
 
+from .._cancel import cancel_all
 from .._dial import Target
 from .._errors import (
     ClosedError,
@@ -15,7 +16,7 @@ from .._errors import (
     TandaError,
 )
 from .._options import Settings
-from .._supervisor import Supervisor, cancel_all
+from .._reconnector import Supervisor
 from ._pool import Pool
 from ._session import FilaSession
 from ._wire import FAILOVER, ErrorCode, Op, Reader

@@ -7,10 +7,10 @@ from math import inf
 from time import monotonic
 
 from .._arguments import require_count
+from .._cancel import cancel_all
 from .._errors import ProtocolError, ServerError, TandaError
 from .._inbox import Inbox
 from .._loop import deferrer
-from .._supervisor import cancel_all
 from . import _wire as wire
 from ._delivery import AsyncDelivery, Leases
 from ._owner import Owner

@@ -8,10 +8,10 @@ from math import inf
 from time import monotonic
 
 from .._arguments import Duration, to_seconds
+from .._cancel import cancel_all
 from .._errors import TandaError
 from .._fork import inherited_error
 from .._loop import deferrer
-from .._supervisor import cancel_all
 from ._delivery import AsyncDelivery
 from ._job import HUNG_AFTER, Job, JobContext
 from ._plan import DEFAULT_PLAN, Plan, Planner

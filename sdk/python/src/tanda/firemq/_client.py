@@ -20,7 +20,7 @@ from .._errors import (
 )
 from .._fork import keep_inherited
 from .._options import Options, Settings, State
-from .._supervisor import Supervisor
+from .._reconnector import Supervisor
 from .._window import submit_all
 from ._connector import Connector
 from ._endpoint import parse_hosts

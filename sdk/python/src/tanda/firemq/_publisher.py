@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from .._errors import NackedError, TandaError, UnroutableError
 from .._future import AnyFuture, reject, resolve
 from .._options import Settings
-from .._supervisor import Supervisor
+from .._reconnector import Supervisor
 from .._window import Window
 from . import _wire as wire
 from ._message import Message

@@ -10,9 +10,9 @@ from time import monotonic
 from typing import Any
 
 from .._arguments import Duration, to_seconds, to_timeout
+from .._cancel import cancel_all
 from .._errors import ClosedError, ServerError, TandaError
 from .._options import Settings, State
-from .._supervisor import cancel_all
 from .._thread import start_thread
 from ..fila import AsyncClient, Client, Message, Receipt
 from ..management import AsyncManagement, JobBatch, Management

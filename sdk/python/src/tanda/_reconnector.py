@@ -2,11 +2,12 @@
 
 import asyncio
 import random
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable
 from math import inf
 from time import monotonic
 from typing import Any
 
+from ._cancel import cancel_all
 from ._errors import ClosedError, ConnectionLostError, ServerError, TandaError
 from ._fork import inherited_error, watch_forks
 from ._log import Log
@@ -16,12 +17,6 @@ from ._session import Session
 _FAILURES_PER_REMINDER = 8
 _LONGEST_EARLY_DELAY = 0.5
 _IMMEDIATE_DIAL_INTERVAL = 1
-
-
-async def cancel_all(tasks: Iterable[asyncio.Future[Any] | None]) -> None:
-    """Cancel the tasks, and wait until they have ended."""
-    if running := [task for task in tasks if task and task.cancel()]:
-        await asyncio.wait(running)
 
 
 class Supervisor[S: Session[Any]]:
