@@ -157,7 +157,7 @@ def test_the_socket_is_corked_only_during_a_run_of_handlers() -> None:
             corked.append(sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_CORK))
 
         async with fila.AsyncClient(peer.address) as client:
-            sock = client._router.supervisor.session.link._socket
+            sock = client._router.reconnector.session.link._socket
             await client.consumer.work("jobs", observe, concurrency=3)
             await asyncio.to_thread(until, lambda: peer.of(Op.CREDIT))
             await observe(None)

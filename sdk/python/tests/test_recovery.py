@@ -9,7 +9,7 @@ from test_clients import broker, error_body, ignore_fire
 
 import tanda
 from tanda import fila, firemq
-from tanda._reconnector import Supervisor
+from tanda._reconnector import Reconnector
 from tanda.fila._wire import ErrorCode, Op
 from tanda.firemq._wire import Op as FireOp
 
@@ -20,7 +20,7 @@ WAIT = 0.5
 @pytest.fixture
 def failed_waits(monkeypatch):
     """Record each wait for a connection that has run out."""
-    errors, original = [], Supervisor.wait
+    errors, original = [], Reconnector.wait
 
     async def wait(*arguments):
         try:
@@ -29,7 +29,7 @@ def failed_waits(monkeypatch):
             errors.append(error)
             raise
 
-    monkeypatch.setattr(Supervisor, "wait", wait)
+    monkeypatch.setattr(Reconnector, "wait", wait)
     return errors
 
 

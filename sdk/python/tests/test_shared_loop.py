@@ -216,7 +216,7 @@ def test_no_signal_handler_runs_inside_the_protocols_code(
     with pytest.raises(KeyboardInterrupt):
         client.producer.send(MESSAGE)
         until(lambda: False)
-    session = client._backends.current().client._router.supervisor.session
+    session = client._backends.current().client._router.reconnector.session
     client.producer.send(MESSAGE)
     assert session.error is None
 

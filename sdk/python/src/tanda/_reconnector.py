@@ -19,7 +19,7 @@ _LONGEST_EARLY_DELAY = 0.5
 _IMMEDIATE_DIAL_INTERVAL = 1
 
 
-class Supervisor[S: Session[Any]]:
+class Reconnector[S: Session[Any]]:
     """Replaces a lost session with a new one from `dial`."""
 
     def __init__(
@@ -34,8 +34,8 @@ class Supervisor[S: Session[Any]]:
         """Why the client is closed for good."""
         self.inherited = False
         """Whether the client has connected in a parent of this process."""
-        self.replace: Callable[[], Supervisor[S]] | None = None
-        """Gives the client a new supervisor in a forked child, and returns that supervisor."""
+        self.replace: Callable[[], Reconnector[S]] | None = None
+        """Gives the client a new reconnector in a forked child, and returns that reconnector."""
         self.finish_recovery: Callable[[], Awaitable[bool]] | None = None
         """Runs while calls use a new session, and returns whether the client is restored."""
         self.last_failure: TandaError | None = None

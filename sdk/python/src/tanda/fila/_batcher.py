@@ -110,7 +110,7 @@ class Batcher[T]:
         if self.try_submit(item, future, lease, on_sent):
             return
         await self.window.acquire(size := len(item[1]))
-        if error := self._router.supervisor.error:
+        if error := self._router.reconnector.error:
             self.window.release(size)
             raise error._copy()
         self._add(item, future, lease, on_sent)
@@ -123,7 +123,7 @@ class Batcher[T]:
         on_sent: Callable[[], None] | None = None,
     ) -> bool:
         """Like `submit`, but return False instead of waiting or raising."""
-        if self._router.supervisor.error or not self.window.try_acquire(len(item[1])):
+        if self._router.reconnector.error or not self.window.try_acquire(len(item[1])):
             return False
         self._add(item, future, lease, on_sent)
         return True
@@ -131,9 +131,9 @@ class Batcher[T]:
     def withdraw(self, future: AnyFuture[T], reason: str) -> None:
         """Fail an item that has no result yet. Unless it has left, it is never sent."""
         unknown = any(it.future is future for sent in self._in_flight for it in sent.calls)
-        supervisor = self._router.supervisor
-        if not supervisor.live:
-            reason += f"; still reconnecting: {supervisor.last_failure}"
+        reconnector = self._router.reconnector
+        if not reconnector.live:
+            reason += f"; still reconnecting: {reconnector.last_failure}"
         error = ConnectionLostError(reason)._copy(outcome_unknown=unknown)
         for index, call in enumerate(self._waiting):
             if call.future is future:
@@ -334,7 +334,7 @@ class Batcher[T]:
         call.retry = call.retry or Retry(self._router.settings.reconnect_wait)
         call.deadline = call.retry.deadline
         delay = call.retry.delay(error, idempotent=call.idempotent, until=self._persistence(call))
-        if delay is None or self._router.supervisor.error:
+        if delay is None or self._router.reconnector.error:
             self._fail(call, error)
         else:
             self._waiting.append(call)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Self, Unpack
 from .._arguments import Duration, to_seconds, to_timeout
 from .._fork import keep_inherited
 from .._options import PRIORITY_HEADER, TTL_HEADER, Options, Settings, State
-from .._reconnector import Supervisor
+from .._reconnector import Reconnector
 from ._admin import AsyncAdmin
 from ._consumer import AsyncConsumer
 from ._producer import AsyncProducer
@@ -57,7 +57,7 @@ class AsyncClient:
 
         def create_parts() -> tuple[AsyncProducer, AsyncConsumer, AsyncAdmin]:
             self._router = router = Router(addresses, api_key, keepalive, settings)
-            router.supervisor.replace = self._replace_parts
+            router.reconnector.replace = self._replace_parts
             producer = AsyncProducer(router, priority_header, ttl_header, tracing)
             return producer, AsyncConsumer(router, tracing), AsyncAdmin(router)
 
@@ -66,12 +66,12 @@ class AsyncClient:
 
     @property
     def state(self) -> State:
-        return self._router.supervisor.state
+        return self._router.reconnector.state
 
     async def connect(self) -> Self:
         """Connect to the first node that serves. The call fails once every address has failed."""
         try:
-            await self._router.supervisor.start()
+            await self._router.reconnector.start()
         except asyncio.CancelledError:
             await self._router.close()
             raise
@@ -80,14 +80,14 @@ class AsyncClient:
     async def close(self, timeout: Duration = 10) -> None:
         """Stop the workers, wait up to `timeout` for pending sends and settlements, and close."""
         timeout = to_seconds("timeout", timeout)
-        if self._router.supervisor.inherited:
+        if self._router.reconnector.inherited:
             return
         leases = self.consumer._leases
         batchers = self.producer._batcher, leases.acks, leases.nacks, leases.extensions
         try:
             await self.consumer._drain()
             with suppress(TimeoutError):
-                async with asyncio.timeout(timeout if self._router.supervisor.live else 0):
+                async with asyncio.timeout(timeout if self._router.reconnector.live else 0):
                     for batcher in batchers:
                         await batcher.window.drained()
         finally:
@@ -102,10 +102,10 @@ class AsyncClient:
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
-    def _replace_parts(self) -> Supervisor[FilaSession]:
+    def _replace_parts(self) -> Reconnector[FilaSession]:
         # The application may have stored a part, so each one keeps its identity.
         parts = self.producer, self.consumer, self.admin
         for part, new in zip(parts, self._create_parts(), strict=True):
             keep_inherited(part)
             vars(part).update(vars(new))
-        return self._router.supervisor
+        return self._router.reconnector

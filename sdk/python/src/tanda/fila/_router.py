@@ -16,7 +16,7 @@ from .._errors import (
     TandaError,
 )
 from .._options import Settings
-from .._reconnector import Supervisor
+from .._reconnector import Reconnector
 from ._pool import Pool
 from ._session import FilaSession
 from ._wire import FAILOVER, ErrorCode, Op, Reader
@@ -83,7 +83,7 @@ def is_resubscription(error: TandaError) -> bool:
 class Router:
     """Chooses among the connections to the nodes.
 
-    The supervisor keeps one of them up. The others are opened when a hint, a redirect or a node
+    The reconnector keeps one of them up. The others are opened when a hint, a redirect or a node
     that is not ready calls for them.
     """
 
@@ -95,7 +95,7 @@ class Router:
         self._hosts = {address: _parse_address(address) for address in seeds}
         self._pool = Pool(api_key, keepalive, settings)
         self.settings = settings
-        self.supervisor = Supervisor(self._reconnect, settings)
+        self.reconnector = Reconnector(self._reconnect, settings)
         self._default = seeds[0]
         """The address for requests whose leader is unknown."""
         self._leaders: dict[str, str] = {}
@@ -106,7 +106,7 @@ class Router:
     @property
     def resumable(self) -> bool:
         """Whether the current connection, or during an outage the last one, names deliveries."""
-        session = self._pool.live(self._default) or self.supervisor.session
+        session = self._pool.live(self._default) or self.reconnector.session
         return session is not None and session.resumable
 
     async def call(self, op: Op, body: bytes, *, idempotent: bool) -> Reader:
@@ -138,13 +138,13 @@ class Router:
 
     async def any(self, deadline: float) -> FilaSession:
         """Return a connection for a request that every node takes."""
-        supervised = await self.supervisor.wait(deadline)
-        return self._pool.live(self._default) or supervised
+        primary = await self.reconnector.wait(deadline)
+        return self._pool.live(self._default) or primary
 
     def any_now(self) -> FilaSession | None:
         """Like `any`, but return None instead of waiting."""
-        supervised = self.supervisor.live
-        return supervised and (self._pool.live(self._default) or supervised)
+        primary = self.reconnector.live
+        return primary and (self._pool.live(self._default) or primary)
 
     def shortcut(self, queue: str) -> FilaSession | None:
         """Return an open connection to the queue's leader, or prepare one for later requests."""
@@ -192,7 +192,7 @@ class Router:
             self.learn(queue, session.link.address)
             return None
         self.learn(queue, address)
-        if not self._pool.live(address) and not self.supervisor.error:
+        if not self._pool.live(address) and not self.reconnector.error:
             self._start_dial(address).add_done_callback(lambda _: on_dialled())
         return address
 
@@ -214,7 +214,7 @@ class Router:
                 self._prepare(leader)
         elif self._pool.live(self._default) in (session, None):
             is_idle = self._failover is None or self._failover.done()
-            if is_idle and not self.supervisor.error:
+            if is_idle and not self.reconnector.error:
                 self._failover = asyncio.create_task(self._fail_over(session))
 
     def write_through(self) -> None:
@@ -223,7 +223,7 @@ class Router:
     async def close(self) -> None:
         error = ClosedError("the client is closed")
         try:
-            await self.supervisor.stop()
+            await self.reconnector.stop()
             await cancel_all([self._failover, *self._dials.values()])
             await self._pool.close(error)
         finally:
@@ -231,11 +231,11 @@ class Router:
 
     def _prepare(self, address: str) -> None:
         due = monotonic() > self._dialled_at.get(address, -_REDIAL_DELAY) + _REDIAL_DELAY
-        if due and not self._pool.live(address) and not self.supervisor.error:
+        if due and not self._pool.live(address) and not self.reconnector.error:
             self._start_dial(address)
 
     async def _reconnect(self) -> FilaSession:
-        return self._pool.live(self._default) or await self._dial_any(self.supervisor.session)
+        return self._pool.live(self._default) or await self._dial_any(self.reconnector.session)
 
     async def _fail_over(self, failed: FilaSession) -> None:
         with suppress(TandaError):
@@ -253,8 +253,8 @@ class Router:
     async def _connect(self, address: str) -> FilaSession:
         if session := self._pool.live(address):
             return session
-        if self.supervisor.error:
-            raise self.supervisor.error._copy()
+        if self.reconnector.error:
+            raise self.reconnector.error._copy()
         dial = self._start_dial(address)
         await asyncio.wait([dial])  # Unlike `await dial`, this leaves a shared dial running.
         result = ClosedError("the client is closed") if dial.cancelled() else dial.result()

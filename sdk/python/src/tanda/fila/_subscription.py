@@ -68,7 +68,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
 
     async def cancel(self) -> None:
         """Stop the deliveries, and requeue those not yet taken. The others keep their leases."""
-        if not self._router.supervisor.inherited:
+        if not self._router.reconnector.inherited:
             await self._cancel(_CANCEL_TIMEOUT, await_reconnect=False)
 
     async def _cancel(self, timeout: float, *, await_reconnect: bool) -> None:
@@ -81,7 +81,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
                 if session:
                     await self._unsubscribe(session)
                 late, self._late = self._late, []
-                if await_reconnect or self._router.supervisor.live:
+                if await_reconnect or self._router.reconnector.live:
                     await asyncio.gather(*(it.requeue() for it in late), return_exceptions=True)
 
     async def _unsubscribe(self, session: FilaSession) -> None:
@@ -164,7 +164,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
             except TandaError as error:
                 if not error.retryable:
                     raise
-                self._router.supervisor.log.warning(
+                self._router.reconnector.log.warning(
                     "still resubscribing to %s: %s", self.queue, error
                 )
 

@@ -72,7 +72,7 @@ class AsyncWorker:
 
     async def wait(self) -> None:
         """Wait until the worker has stopped. If it has failed, raise the error."""
-        if self._subscription._router.supervisor.inherited:
+        if self._subscription._router.reconnector.inherited:
             raise inherited_error()
         await asyncio.wait([self._task])
         if self._error:

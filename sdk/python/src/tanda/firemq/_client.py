@@ -20,7 +20,7 @@ from .._errors import (
 )
 from .._fork import keep_inherited
 from .._options import Options, Settings, State
-from .._reconnector import Supervisor
+from .._reconnector import Reconnector
 from .._window import submit_all
 from ._connector import Connector
 from ._endpoint import parse_hosts
@@ -90,33 +90,33 @@ class AsyncClient:
         self._connector = Connector(
             self._endpoints, self._heartbeat, self._external_auth, self._settings
         )
-        self._supervisor = Supervisor(self._dial, self._settings, self._on_closed)
-        self._supervisor.replace = self._replace_parts
-        self._supervisor.finish_recovery = self._finish_recovery
+        self._reconnector = Reconnector(self._dial, self._settings, self._on_closed)
+        self._reconnector.replace = self._replace_parts
+        self._reconnector.finish_recovery = self._finish_recovery
         self._recovery: Recovery | None = None
         self._closing = False
         self._topology = Topology()
-        self._publisher = Publisher(self._supervisor, self._topology, self._settings)
+        self._publisher = Publisher(self._reconnector, self._topology, self._settings)
         self._subscriptions: list[AsyncSubscription] = []
 
-    def _replace_parts(self) -> Supervisor[FireSession]:
+    def _replace_parts(self) -> Reconnector[FireSession]:
         keep_inherited(self)
         self._create_parts()
-        return self._supervisor
+        return self._reconnector
 
     @property
     def state(self) -> State:
-        return self._supervisor.state
+        return self._reconnector.state
 
     async def connect(self) -> Self:
         """Connect to the first node that serves. The call fails once every address has failed."""
-        await self._supervisor.start()
+        await self._reconnector.start()
         return self
 
     async def close(self, timeout: Duration = 10) -> None:
         """Wait up to `timeout` for pending confirms, and close. Unsettled messages are requeued."""
         timeout = to_seconds("timeout", timeout)
-        if self._supervisor.inherited:
+        if self._reconnector.inherited:
             return
         self._closing = True
         error = ClosedError("the client is closed")
@@ -125,15 +125,15 @@ class AsyncClient:
             subscription._buffer.clear()
         try:
             with suppress(TimeoutError, TandaError):
-                async with asyncio.timeout(timeout if self._supervisor.live else 0):
+                async with asyncio.timeout(timeout if self._reconnector.live else 0):
                     await self._publisher.window.drained()
-                    if session := self._supervisor.live:
-                        await self._supervisor.stop()
+                    if session := self._reconnector.live:
+                        await self._reconnector.stop()
                         await session.goodbye()
         finally:
-            await self._supervisor.stop()
-            if self._supervisor.session:
-                await self._supervisor.session.link.close(error)
+            await self._reconnector.stop()
+            if self._reconnector.session:
+                await self._reconnector.session.link.close(error)
 
     async def __aenter__(self) -> Self:
         return await self.connect()
@@ -283,7 +283,7 @@ class AsyncClient:
             "args": dict(arguments or {}),
         }
         subscription = AsyncSubscription(request, self._on_unsubscribed)
-        session = await self._supervisor.wait()
+        session = await self._reconnector.wait()
         await subscription._open(session, self._topology.current(subscription.queue))
         if not subscription._ended:
             self._subscriptions.append(subscription)
@@ -291,7 +291,7 @@ class AsyncClient:
 
     async def get(self, queue: str, *, auto_ack: bool = False) -> Delivery | None:
         """Take one message, or return None if the queue is empty."""
-        session = await self._supervisor.wait()
+        session = await self._reconnector.wait()
         request = {"queue": self._topology.current(queue), "no_ack": auto_ack}
         header, body = await session.request(Op.GET, request)
         if header.get("empty"):
@@ -302,16 +302,16 @@ class AsyncClient:
         return delivery
 
     async def _encode(self, message: Message) -> bytearray:
-        if not self._supervisor.live:
-            await self._supervisor.wait()  # A reconnect may rename a queue that the message names.
+        if not self._reconnector.live:
+            await self._reconnector.wait()  # A reconnect may rename a queue that the message names.
         return self._publisher.encode(message)
 
     async def _request(self, op: Op, header: Header) -> Header:
-        session = await self._supervisor.wait()
+        session = await self._reconnector.wait()
         return (await session.request(op, self._topology.resolved(header)))[0]
 
     async def _queue_request(self, op: Op, name: str, **flags: bool) -> Header:
-        await self._supervisor.wait()  # A reconnect may rename the queue.
+        await self._reconnector.wait()  # A reconnect may rename the queue.
         return await self._request(op, {"name": self._topology.current(name), **flags})
 
     def _binding(
@@ -327,7 +327,7 @@ class AsyncClient:
         session.confirms = self._publisher
         link = session.link
         try:
-            if lost := self._supervisor.session:
+            if lost := self._reconnector.session:
                 self._recovery = Recovery(self._topology, session, lost, self._subscriptions)
                 await self._recovery.run_pass()
             if link.error:
@@ -342,7 +342,7 @@ class AsyncClient:
         if self._recovery:
             await self._recovery.retry()
             self._recovery = None
-        return self._supervisor.live is not None and not self._closing
+        return self._reconnector.live is not None and not self._closing
 
     def _on_unsubscribed(self, subscription: AsyncSubscription) -> None:
         self._subscriptions = [it for it in self._subscriptions if it is not subscription]

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from .._errors import NackedError, TandaError, UnroutableError
 from .._future import AnyFuture, reject, resolve
 from .._options import Settings
-from .._reconnector import Supervisor
+from .._reconnector import Reconnector
 from .._window import Window
 from . import _wire as wire
 from ._message import Message
@@ -34,10 +34,10 @@ class _Publish:
 
 class Publisher:
     def __init__(
-        self, supervisor: Supervisor[FireSession], topology: Topology, settings: Settings
+        self, reconnector: Reconnector[FireSession], topology: Topology, settings: Settings
     ) -> None:
         self.window = Window(settings.max_in_flight)
-        self._supervisor = supervisor
+        self._reconnector = reconnector
         self._topology = topology
         self._settings = settings
         self._seq = 0
@@ -118,21 +118,21 @@ class Publisher:
 
     def on_lost(self, error: TandaError) -> None:
         settings = self._settings
-        if not (settings.resend and settings.reconnect) or self._supervisor.error:
+        if not (settings.resend and settings.reconnect) or self._reconnector.error:
             self.fail_all(error)
         elif self._unconfirmed and self._resend_timer is None:
             loop = asyncio.get_running_loop()
             self._resend_timer = loop.call_later(settings.reconnect_wait, self.fail_all, error)
 
     def _open_session(self) -> FireSession | None:
-        session = self._supervisor.live
+        session = self._reconnector.live
         if session and session.flowing.is_set() and session.link.writable.is_set():
             return session
         return None
 
     async def _await_session(self) -> FireSession:
         while (session := self._open_session()) is None:
-            session = await self._supervisor.wait()
+            session = await self._reconnector.wait()
             await session.flowing.wait()
             await session.link.writable.wait()
         return session
