@@ -299,8 +299,7 @@ func (c *Client) Purge(ctx context.Context, queue string, opts PurgeOptions) (ui
 
 // SetSchedule creates or changes a schedule, which stores a message in the queue at set times. An
 // unchanged one keeps its state, so an application can call this at every start. It fails with
-// [TooManySchedules] at the queue's limit, and with [NeedsFinalize] in a cluster whose upgrade is not
-// finalized.
+// [TooManySchedules] at the queue's limit.
 func (c *Client) SetSchedule(ctx context.Context, queue, name string, spec ScheduleSpec) (Schedule, error) {
 	var response scheduleResponse
 	r := request{method: http.MethodPut, path: c.path(queue, "schedules", name), body: spec.request()}

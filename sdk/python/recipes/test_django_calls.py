@@ -56,7 +56,7 @@ def test_a_decorated_task_keeps_the_names_of_its_arguments(
 
 
 def test_a_job_without_the_header_runs_by_name(shop: SimpleNamespace, fake: FakeJobs) -> None:
-    """Release 0.1.5 and other SDKs send such jobs."""
+    """Other SDKs send such jobs."""
     shop.any_parameters.enqueue(1, 2, 3, flag=True, other=4)
     fields = {"other": 4, "flag": True, "more": [3], "job": 2, "first": 1}
     headers = {"tanda-job": "shop.samples.any_parameters"}

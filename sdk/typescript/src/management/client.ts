@@ -220,8 +220,7 @@ export class Management {
   /**
    * Creates or changes a schedule, which stores a message in the queue at set times. An unchanged
    * one keeps its state, so an application can call this at every start. The call fails with
-   * `too_many_schedules` at the queue's limit, and with `needs_finalize` in a cluster whose upgrade
-   * is not finalized.
+   * `too_many_schedules` at the queue's limit.
    */
   async setSchedule(
     queue: string,

@@ -10,7 +10,7 @@ HEADER = "tanda-django"
 
 @dataclass(frozen=True)
 class TaskHeader:
-    """The JSON in `HEADER`. Release 0.1.5 and other SDKs neither send nor read that header."""
+    """The JSON in `HEADER`. Other SDKs neither send nor read that header."""
 
     args: list[str]
     """The payload's fields that were passed by position."""

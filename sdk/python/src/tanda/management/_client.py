@@ -278,8 +278,7 @@ class Management:
         """Create or change a schedule, which stores a message in the queue at set times.
 
         An unchanged schedule keeps its state, so an application can call this at every start. The
-        call fails with the code `too_many_schedules` at the queue's limit, and with
-        `needs_finalize` in a cluster whose upgrade is not finalized.
+        call fails with the code `too_many_schedules` at the queue's limit.
 
         Args:
             cron: Five fields such as `0 9 * * mon-fri`, or a name such as `@daily`.
