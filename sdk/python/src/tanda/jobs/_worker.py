@@ -38,7 +38,7 @@ class WorkerOptions(TypedDict, total=False):
     throttles: Sequence[fila.Throttle]
 
 
-class _Supervisor[W: (fila.Worker, fila.AsyncWorker)]:
+class _BaseWorker[W: (fila.Worker, fila.AsyncWorker)]:
     _workers: list[W]
 
     def __init__(
@@ -97,7 +97,7 @@ class _Supervisor[W: (fila.Worker, fila.AsyncWorker)]:
         self._error = error
 
 
-class Worker(_Supervisor[fila.Worker]):
+class Worker(_BaseWorker[fila.Worker]):
     """The workers of a `Jobs`. Leaving its `with` block stops them, and waits."""
 
     def __init__(
@@ -170,7 +170,7 @@ class Worker(_Supervisor[fila.Worker]):
         return consumer.work(dispatcher.queue, dispatcher.handle, **options)
 
 
-class AsyncWorker(_Supervisor[fila.AsyncWorker]):
+class AsyncWorker(_BaseWorker[fila.AsyncWorker]):
     """The workers of an `AsyncJobs`. Leaving its `async with` block stops them, and waits."""
 
     def __init__(
