@@ -2,11 +2,12 @@
 
 import asyncio
 import random
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable
 from math import inf
 from time import monotonic
 from typing import Any
 
+from ._cancel import cancel_all
 from ._errors import ClosedError, ConnectionLostError, ServerError, TandaError
 from ._fork import inherited_error, watch_forks
 from ._log import Log
@@ -18,13 +19,7 @@ _LONGEST_EARLY_DELAY = 0.5
 _IMMEDIATE_DIAL_INTERVAL = 1
 
 
-async def cancel_all(tasks: Iterable[asyncio.Future[Any] | None]) -> None:
-    """Cancel the tasks, and wait until they have ended."""
-    if running := [task for task in tasks if task and task.cancel()]:
-        await asyncio.wait(running)
-
-
-class Supervisor[S: Session[Any]]:
+class Reconnector[S: Session[Any]]:
     """Replaces a lost session with a new one from `dial`."""
 
     def __init__(
@@ -39,8 +34,8 @@ class Supervisor[S: Session[Any]]:
         """Why the client is closed for good."""
         self.inherited = False
         """Whether the client has connected in a parent of this process."""
-        self.replace: Callable[[], Supervisor[S]] | None = None
-        """Gives the client a new supervisor in a forked child, and returns that supervisor."""
+        self.replace: Callable[[], Reconnector[S]] | None = None
+        """Gives the client a new reconnector in a forked child, and returns that reconnector."""
         self.finish_recovery: Callable[[], Awaitable[bool]] | None = None
         """Runs while calls use a new session, and returns whether the client is restored."""
         self.last_failure: TandaError | None = None
