@@ -185,7 +185,8 @@ TYPED_PYTHON := tools/bench/jobs tools/bench/workers tools/bench/attention tools
 PYTHON := $(addprefix tests/,amaquet management manual migration queues tokens) $(TYPED_PYTHON)
 SCRIPTS := .ci/run tests/run.sh sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
 	packaging/helm/check.sh packaging/licenses.sh tools/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \
-	tests/advisories.sh tests/build-release.sh tests/platforms.sh tests/rustc-wrapper.sh crates/cli/tests/cluster/upgrade/workload.sh
+	tests/advisories.sh tests/build-release.sh tests/platforms.sh tests/rustc-wrapper.sh crates/cli/tests/cluster/upgrade/workload.sh \
+	crates/cli/tests/fixtures/cluster.sh
 
 lint: lint-broker lint-clippy lint-docs lint-sdks lint-peers lint-site ## format, linters and documentation, warnings are errors
 

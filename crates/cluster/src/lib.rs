@@ -34,6 +34,7 @@ pub use member::config::MemberConfig;
 pub use member::maintenance::Maintenance;
 pub use member::opening::OpenError;
 pub use member::probe::Probe;
+pub use membership::configuration::unfinalized_problem;
 pub use membership::forced::{Survivor, force_recover, recreate_groups};
 pub use network::packet::{PROTOCOL_VERSION, Packet, TrafficClass};
 pub use network::peers::PeerAlarms;

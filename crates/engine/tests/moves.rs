@@ -13,11 +13,11 @@ use tanda_model::manage::quotas::{ChangeQuota, ListQuotas};
 use tanda_model::manage::schedules::OnSchedule;
 use tanda_model::manage::schedules::ScheduleAction::{Delete, Pause};
 use tanda_model::{
-    AdminCall, AdminReply, AdminRequest, CALLS, CLUSTER_VERSION, ClusterChangeError, EngineConfig,
-    Event, Feature, GroupHint, GroupId, GroupReply, GroupRequest, KeyKind, LeaseMode, Ledger,
-    MessageId, MissingOrderingKey, MissingThrottleKey, NodeId, Ordering, Output, QueueRequest,
-    QueueSpec, Reclassify, Request, Resource, Settlement, SubId, SubRequest, Subject,
-    ThrottleLimit, ThrottleSpec, ThrottleUnit, VhostId,
+    AdminCall, AdminReply, AdminRequest, CALLS, ClusterChangeError, EngineConfig, Event, GroupHint,
+    GroupId, GroupReply, GroupRequest, KeyKind, LeaseMode, Ledger, MessageId, MissingOrderingKey,
+    MissingThrottleKey, NodeId, Ordering, Output, QueueRequest, QueueSpec, Reclassify, Request,
+    Resource, Settlement, SubId, SubRequest, Subject, ThrottleLimit, ThrottleSpec, ThrottleUnit,
+    VhostId,
 };
 
 use crate::harness::late_reads::ReadMode;
@@ -45,12 +45,12 @@ struct World {
 
 impl World {
     /// The queue `q` is in the meta group for one seed in three, and otherwise in group 1.
-    fn new(seed: u64, cluster_version: u16) -> Self {
+    fn new(seed: u64) -> Self {
         let config = |group| EngineConfig {
             is_replicated: true,
             has_groups: true,
             group: GroupId(group),
-            cluster_version,
+
             ..saving_memory(seed, build::paging_config(3, 4))
         };
         let mut w = Self {
@@ -91,13 +91,6 @@ impl World {
     fn announce(&mut self) {
         let meta = &mut self.groups[0];
         meta.engine.set_groups(meta.now, hints(), false);
-    }
-
-    fn set_version(&mut self, version: u16) {
-        for h in &mut self.groups {
-            h.config.cluster_version = version;
-            h.engine.conditions().set_cluster_version(version);
-        }
     }
 
     fn handle(&mut self, group: usize, request: Request) {
@@ -339,12 +332,7 @@ fn hints() -> Vec<GroupHint> {
 fn a_copy_equals_a_queue_that_changes_meanwhile() {
     for seed in 0..14 {
         println!("seed {seed}");
-        let version = if seed < 4 {
-            2
-        } else {
-            Feature::Ledger.version()
-        };
-        let mut w = World::new(seed, version);
+        let mut w = World::new(seed);
         (0..20).for_each(|_| w.change());
         w.begin_move();
         while w.answers.is_empty() {
@@ -373,9 +361,6 @@ fn a_copy_equals_a_queue_that_changes_meanwhile() {
             moved += &ReadLedger::from_reply(reply).flatten().unwrap().ledger;
         }
         let mut counted = w.groups[w.source].engine.status().ledger_totals().clone();
-        if !Feature::Ledger.is_in(version) {
-            counted = Ledger::EMPTY;
-        }
         counted.arrived = counted.departed_total() + last.progress.messages;
         assert_eq!(moved, counted);
     }
@@ -385,7 +370,7 @@ fn a_copy_equals_a_queue_that_changes_meanwhile() {
 fn a_copy_reads_each_page_and_content_once() {
     // These seeds give lane pages, both ways to fill mixed pages, and ordering groups.
     for seed in [0, 1, 3, 6] {
-        let mut w = World::new(seed, Feature::Ledger.version());
+        let mut w = World::new(seed);
         w.publish(400);
         w.settle();
         let pages = w.groups[w.source].engine.status().page_slots().count();
@@ -407,7 +392,7 @@ fn a_copy_reads_each_page_and_content_once() {
 #[test]
 fn a_queue_keeps_changing_while_its_copy_waits_for_the_disk() {
     for seed in 0..6 {
-        let mut w = World::new(seed, Feature::Ledger.version());
+        let mut w = World::new(seed);
         let reads = &mut w.groups[w.source].journal.reads;
         (reads.mode, reads.is_paused) = (ReadMode::LateOnly, true);
         w.begin_move();
@@ -435,7 +420,7 @@ fn a_queue_keeps_changing_while_its_copy_waits_for_the_disk() {
 #[test]
 fn a_deletion_ends_a_copy_that_waits_for_the_disk() {
     for seed in [1, 2] {
-        let mut w = World::new(seed, Feature::Ledger.version());
+        let mut w = World::new(seed);
         let reads = &mut w.groups[w.source].journal.reads;
         (reads.mode, reads.is_paused) = (ReadMode::Late, true);
         w.begin_move();
@@ -450,7 +435,7 @@ fn a_deletion_ends_a_copy_that_waits_for_the_disk() {
 fn a_restart_of_any_group_at_any_step_leaves_one_queue() {
     for (seed, group) in [(1, 0), (1, 1), (1, 2), (2, 0), (2, 2)] {
         for steps in 0.. {
-            let mut w = World::new(seed, Feature::CopyWindow.version());
+            let mut w = World::new(seed);
             w.ask(w.source, build::purge_queue("q"));
             w.publish(40);
             w.sub = None;
@@ -513,7 +498,7 @@ fn a_failed_copy_is_explained_and_deleted() {
         .into_iter()
         .flat_map(|seed| faults.map(|it| (seed, it)))
     {
-        let mut w = World::new(seed, Feature::CopyWindow.version());
+        let mut w = World::new(seed);
         w.begin_move();
         (0..3).for_each(|_| w.copy_chunk());
         assert!(w.messages()[TARGET] > 0);
@@ -526,7 +511,7 @@ fn a_failed_copy_is_explained_and_deleted() {
 
 #[test]
 fn a_backup_delays_only_the_pause_and_a_repeated_request_joins() {
-    let mut w = World::new(0, 2);
+    let mut w = World::new(0);
     w.begin_move();
     w.copy_chunk();
     w.begin_move();
@@ -556,7 +541,7 @@ fn a_backup_delays_only_the_pause_and_a_repeated_request_joins() {
 #[test]
 fn a_quota_counts_the_bytes_and_refusals_of_a_moving_queue_once() {
     for seed in [1, 2] {
-        let mut w = World::new(seed, 2);
+        let mut w = World::new(seed);
         let (subject, changes) = (
             Subject::Vhost("/".into()),
             vec![(Resource::StoredBytes, Some(1))],
@@ -587,7 +572,7 @@ fn a_quota_counts_the_bytes_and_refusals_of_a_moving_queue_once() {
 
 #[test]
 fn a_copy_begins_again_after_too_many_changes() {
-    let mut w = World::new(0, 2);
+    let mut w = World::new(0);
     w.publish(7_000);
     w.begin_move();
     w.ask(0, GroupRequest::Hold(true));
@@ -604,7 +589,7 @@ fn a_copy_begins_again_after_too_many_changes() {
 
 #[test]
 fn a_copy_begins_again_while_requests_are_in_flight() {
-    let mut w = World::new(0, Feature::CopyWindow.version());
+    let mut w = World::new(0);
     w.publish(7_000);
     w.begin_move();
     while w.chunks.last().is_none_or(|it| it.progress.copied < 4_000) {
@@ -619,7 +604,7 @@ fn a_copy_begins_again_while_requests_are_in_flight() {
 #[test]
 fn a_copy_that_cannot_catch_up_ends() {
     for (payload_bytes, moves) in [(50_000, true), (700_000, false)] {
-        let mut w = World::new(0, 2);
+        let mut w = World::new(0);
         let messages = [(); 3].map(|()| Msg::to("q").payload(&"x".repeat(payload_bytes)));
         w.begin_move();
         while w.answers.is_empty() {
@@ -636,7 +621,7 @@ fn a_copy_that_cannot_catch_up_ends() {
 
 #[test]
 fn a_copy_recovers_from_a_burst_and_its_chunks_shrink_again() {
-    let mut w = World::new(0, 2);
+    let mut w = World::new(0);
     w.begin_move();
     for _ in 0..8 {
         w.copy_chunk();
@@ -653,7 +638,7 @@ fn a_copy_recovers_from_a_burst_and_its_chunks_shrink_again() {
 
 #[test]
 fn a_copy_waits_for_a_busy_source_and_can_be_cancelled() {
-    let mut w = World::new(0, 2);
+    let mut w = World::new(0);
     w.begin_move();
     for _ in 0..200 {
         if let Some((_, GroupRequest::Return(Some(Return(ReturnKind::Copied(chunk)))))) =
@@ -679,33 +664,12 @@ fn a_copy_waits_for_a_busy_source_and_can_be_cancelled() {
     assert_eq!(w.state(TARGET), [""; 0]);
 }
 
-#[test]
-fn cluster_version_1_moves_no_queue_until_it_is_finalized() {
-    for seed in [1, 2] {
-        let mut w = World::new(seed, 1);
-        let before = w.messages();
-        w.begin_move();
-        w.assert_refused("cluster finalize");
-        w.answers.clear();
-        let meta = &mut w.groups[0];
-        meta.engine.set_groups(meta.now, hints(), true);
-        w.advance(70_000);
-        w.settle();
-        assert_eq!((w.chunks.len(), w.messages()), (0, before));
-        w.announce();
-        w.set_version(2);
-        w.begin_move();
-        w.settle();
-        assert_eq!(w.answers, [Ok(())]);
-    }
-}
-
 /// The placements of a paused move are the same in every cluster version.
 #[test]
-fn cluster_version_1_ends_a_move_during_which_all_groups_stopped() {
+fn a_move_ends_after_all_groups_have_stopped() {
     for seed in [1, 2] {
         for steps in 0.. {
-            let mut w = World::new(seed, 2);
+            let mut w = World::new(seed);
             w.ask(w.source, build::purge_queue("q"));
             w.publish(10);
             w.sub = None;
@@ -714,7 +678,7 @@ fn cluster_version_1_ends_a_move_during_which_all_groups_stopped() {
             if !(0..steps).all(|_| w.step()) {
                 break;
             }
-            w.set_version(1);
+
             w.groups.iter_mut().for_each(|it| it.restart_unchecked(0));
             w.calls.clear();
             w.returns.clear();
@@ -743,7 +707,7 @@ fn a_group_stops_if_the_pages_of_a_moved_queue_contradict_its_keys() {
         )
     };
     for (seed, is_damaged) in [(1, false), (1, true), (3, true)] {
-        let mut w = World::new(seed, Feature::Ledger.version());
+        let mut w = World::new(seed);
         w.begin_move();
         while !w.calls.front().is_some_and(|it| activates(&it.2)) {
             assert!(w.step());
@@ -783,7 +747,7 @@ fn a_queue_moves_while_its_jobs_have_tickets() {
         counts: ThrottleUnit::Deliveries,
     };
     for rounds in 5..40 {
-        let mut w = World::new(2, CLUSTER_VERSION);
+        let mut w = World::new(2);
         let throttles = vec![throttle("group", 100, 1), throttle("absent", 70, 3)];
         let spec = build::subscribe_spec("q", None, LeaseMode::Timed, throttles);
         w.groups[w.source].subscribe_with(CONN, spec);

@@ -69,7 +69,6 @@ pub enum GatewayMessage {
     /// The engine has stopped. No unanswered blocking request has taken effect.
     Closed,
     /// The reply to a declaration, with the count of delayed messages that its encoding lacks.
-    /// Needs [`tanda_model::Feature::DelayedCounts`].
     Declared(ConnId, Event, u64),
 }
 

@@ -298,24 +298,23 @@ fn a_timed_delivery_is_reported_to_later_leaders_and_groups_until_it_is_acked() 
         SettleQueue::Received { name, delivery: 2 },
     );
     let acked = || [QueueEvent::Settled(vec![Ok(Millis(0))])];
-    for (version, expected) in [(1, plain), (2, received)] {
-        let mut node = Node::settling(Settlement::Requeue);
-        node.multiplexer.set_cluster_version(version);
-        node.emit(SOURCE, acked());
-        let mut timed = delivery(2);
-        if let QueueEvent::Delivery(batch) = &mut timed {
-            (batch.queue, batch.lease_expires_at) = ("q".into(), NOW);
-        }
-        node.emit(SOURCE, [timed]);
-        node.elect(SOURCE, 2);
-        node.settle_in(plain, Settlement::Ack);
-        node.emit(SOURCE, [refused(SettleError::Elsewhere)]);
-        node.emit(TARGET, [refused(SettleError::MessageNotFound)]);
-        node.settle_in(plain, Settlement::Ack);
-        node.emit(TARGET, acked());
-        node.settle_in(plain, Settlement::Ack);
-        assert_eq!(node.group(TARGET).settled, [expected, expected, plain]);
+
+    let mut node = Node::settling(Settlement::Requeue);
+
+    node.emit(SOURCE, acked());
+    let mut timed = delivery(2);
+    if let QueueEvent::Delivery(batch) = &mut timed {
+        (batch.queue, batch.lease_expires_at) = ("q".into(), NOW);
     }
+    node.emit(SOURCE, [timed]);
+    node.elect(SOURCE, 2);
+    node.settle_in(plain, Settlement::Ack);
+    node.emit(SOURCE, [refused(SettleError::Elsewhere)]);
+    node.emit(TARGET, [refused(SettleError::MessageNotFound)]);
+    node.settle_in(plain, Settlement::Ack);
+    node.emit(TARGET, acked());
+    node.settle_in(plain, Settlement::Ack);
+    assert_eq!(node.group(TARGET).settled, [received, received, plain]);
 }
 
 #[test]
@@ -336,7 +335,7 @@ fn a_returned_delivery_matches_no_later_one_with_the_same_counts() {
         (vec![timed(), settled()], 2),
     ] {
         let mut node = Node::settling(Settlement::Requeue);
-        node.multiplexer.set_cluster_version(2);
+
         node.emit(SOURCE, [settled(), timed()]);
         node.settle_in(SettleQueue::Name(name), Settlement::Release);
         node.emit(SOURCE, events);

@@ -41,7 +41,7 @@ pub(crate) struct Step<'a> {
     has_changes: bool,
     /// False while disk or memory is full.
     may_add: bool,
-    pub(crate) may_keep_chunks: bool,
+
     keys_max: u32,
     /// Ids of the keys that the record changes, and whether it sets their version.
     touched: Vec<(u64, bool)>,
@@ -63,7 +63,7 @@ impl<'a> Step<'a> {
             has_changes: false,
             may_add: cx.may_add,
             wall_offset: cx.wall_offset,
-            may_keep_chunks: cx.may_keep_chunks,
+
             keys_max: cx.keys_max,
             touched: Vec::new(),
             frees_names: false,

@@ -46,8 +46,7 @@ pub struct Context<'a> {
     pub wall_offset: WallOffset,
     /// False while disk or memory is full; commands that need space then fail.
     pub may_add: bool,
-    /// False while a node of the cluster may be unable to read a blob that stays in chunks.
-    pub may_keep_chunks: bool,
+
     /// Maximum keys per virtual host.
     pub keys_max: u32,
     /// The broker's queues and exchanges.

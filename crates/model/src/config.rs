@@ -2,7 +2,7 @@
 
 use ahash::RandomState;
 
-use crate::settings::{NEEDS_FINALIZE, Presets, QueueDefinition, SettingError};
+use crate::settings::Presets;
 use crate::{Backoff, Feature, RetryPolicy};
 
 /// Settings of one engine.
@@ -124,23 +124,6 @@ impl EngineConfig {
     #[inline]
     pub const fn supports(&self, feature: Feature) -> bool {
         feature.is_in(self.cluster_version)
-    }
-
-    /// A new queue with the presets.
-    ///
-    /// # Errors
-    /// Some nodes cannot store them.
-    pub fn with_presets(&self, queue: QueueDefinition) -> Result<QueueDefinition, SettingError> {
-        if !self.supports(Feature::AllSettings)
-            && let Some(setting) = self.presets.missing_in(&queue).next()
-        {
-            let problem = format!(
-                "the option compatibility sets {}, which {NEEDS_FINALIZE}",
-                setting.name()
-            );
-            return Err(SettingError { setting, problem });
-        }
-        Ok(self.presets.apply(queue))
     }
 
     /// The hasher of all tables, seeded so that runs repeat and clients cannot predict it.

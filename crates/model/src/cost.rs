@@ -57,8 +57,8 @@ impl Cost {
 pub struct CostFaults {
     /// A policy makes the queue count costs, but the queue has no `cost-header`.
     pub lacks_header: bool,
-    /// Only from a leader of release 0.1.4: a throttle whose declarations disagree on `counts`.
-    pub conflict: Option<String>,
+    /// Always `None`. It keeps the encoding between nodes.
+    pub retired: Option<crate::cluster::call::Retired>,
     /// Deliveries without the header.
     pub missing: Option<CostFault>,
     /// Deliveries whose header was no number from 0.

@@ -102,7 +102,7 @@ pub enum SubRequest {
     Unsubscribe(Held),
     /// Like `Subscribe` with timed leases, for a worker that names what it has received. The
     /// subscription ends with [`crate::SubscriptionEnd::Interrupted`] where another would be
-    /// attached again. Needs [`crate::Feature::LeaseOwners`].
+    /// attached again.
     Resume(SubscribeSpec, Box<crate::Resumption>),
 }
 

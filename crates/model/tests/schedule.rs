@@ -135,7 +135,7 @@ fn a_day_field_that_starts_with_a_star_needs_both_to_match() {
         ("0 0 */2 * */3", ["2027-01-03", "2027-01-09"]),
         ("0 0 29 2 */7", ["2032-02-29", "2060-02-29"]),
     ] {
-        let mut rule = cron(pattern, "UTC");
+        let rule = cron(pattern, "UTC");
         let expected = days.map(|day| at(&format!("{day}T00:00Z")));
         assert_eq!(times(&rule, 2), expected, "{pattern}");
         let around = Calendar::new(&rule)
@@ -144,7 +144,10 @@ fn a_day_field_that_starts_with_a_star_needs_both_to_match() {
         assert_eq!(around, expected[0]..expected[1], "{pattern}");
         assert!(rule.warnings().is_empty(), "{pattern}");
 
-        rule.downgrade();
+        let rule = Rule::Cron {
+            pattern: pattern.to_owned(),
+            time_zone: "UTC".to_owned(),
+        };
         assert_ne!(times(&rule, 2), expected, "{pattern}");
         let equivalent = rule.equivalent_pattern().unwrap();
         assert_eq!(times(&cron(&equivalent, "UTC"), 40), times(&rule, 40));

@@ -98,6 +98,7 @@ impl<D: Disk> Follower<D> {
 
     /// Starts the engine, whose clock is `offset_ms` ahead of `now` unless the log has a later
     /// time. The whole log must be applied. `start_ms` is an upper estimate of the call's duration.
+    /// `configuration` becomes an entry before any of the engine's.
     ///
     /// # Errors
     /// See [`tanda_engine::Engine::start`].
@@ -107,6 +108,7 @@ impl<D: Disk> Follower<D> {
         term: u32,
         offset_ms: i64,
         start_ms: u64,
+        configuration: Option<Vec<u8>>,
     ) -> Result<Node<D>, ReplayError> {
         self.store.advance(now);
         // The engine cannot continue the replica's snapshot.
@@ -120,6 +122,11 @@ impl<D: Disk> Follower<D> {
         self.store.stored_before += self.replica.counts().stored;
         if let Some(entries) = &mut self.store.entries {
             entries.set_leading(Some(term));
+        }
+        if let Some(configuration) = configuration {
+            self.store
+                .replicated_log()
+                .append_configuration(&configuration);
         }
         Node::start(self.store, self.replica, self.config.memory_limit_bytes)
     }

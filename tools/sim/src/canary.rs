@@ -99,7 +99,7 @@ canaries! {
     IgnoredAnchor,
     /// A drain pauses the leader instead of handing its leadership over.
     AbruptDrain,
-    /// The nodes stay at a cluster version in which they do not judge their links.
+    /// The nodes get no packet with which they judge their links.
     UnfitLeaders,
     /// The target of a move confirms a part without storing its messages.
     DroppedPart,
@@ -125,7 +125,7 @@ canaries! {
     ForgottenCancellations,
     /// Releases are confirmed but dropped.
     ForgottenReleases,
-    /// The engine records no outcomes of deduplication keys.
+    /// A deduplication key does not say how its message left.
     UnrecordedOutcomes,
     /// A removal ignores its filter.
     UnfilteredRemovals,

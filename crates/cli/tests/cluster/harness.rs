@@ -41,10 +41,26 @@ impl Cluster {
 
     /// Nodes that have not started.
     pub(crate) fn new(nodes: usize) -> Self {
+        Self::on_ports(&vec![0; nodes])
+    }
+
+    /// The stopped nodes that `fixtures/cluster.sh` has left at this cluster version.
+    pub(crate) fn of_fixture(version: u16) -> Self {
+        let cluster = Self::on_ports(&[0, 1, 2].map(|it| 25_700 + 10 * version + it));
+        let root = env!("CARGO_MANIFEST_DIR");
+        let archive = format!("{root}/tests/fixtures/cluster-{version}.tar.gz");
+        let mut tar = Command::new("tar");
+        tar.args(["--no-same-owner", "-xzf", &archive, "-C"])
+            .arg(cluster.dir.path());
+        assert!(tar.status().unwrap().success());
+        cluster
+    }
+
+    fn on_ports(ports: &[u16]) -> Self {
         let cluster = Self {
             dir: TempDir::new(),
-            nodes: (0..nodes).map(|_| None).collect(),
-            network: Network::new(nodes),
+            nodes: ports.iter().map(|_| None).collect(),
+            network: Network::new(ports),
             library: None,
             options: Vec::new(),
             program: TANDA.into(),
@@ -119,14 +135,21 @@ impl Cluster {
         command
     }
 
-    /// Starts a node, and waits until it is ready, which needs no quorum.
-    pub(crate) fn start_node(&mut self, index: usize, options: &[&str]) {
+    /// A node's `serve` command, which appends to its log.
+    pub(crate) fn logged_command(&self, index: usize) -> Command {
         let mut command = self.command(index);
         let log = File::options()
             .create(true)
             .append(true)
             .open(self.log_path(index));
-        command.args(options).stderr(log.unwrap());
+        command.stderr(log.unwrap());
+        command
+    }
+
+    /// Starts a node, and waits until it is ready, which needs no quorum.
+    pub(crate) fn start_node(&mut self, index: usize, options: &[&str]) {
+        let mut command = self.logged_command(index);
+        command.args(options);
         let node = Broker::spawn(command, PathBuf::new());
         self.network
             .route(index, Some((node.pid(), node.address("cluster"))));

@@ -11,7 +11,7 @@ use std::{
     thread,
 };
 
-use tanda_test_support::cloud::DelayedWriter;
+use tanda_test_support::{cloud::DelayedWriter, wait_for};
 
 /// The links of a node that a partition cuts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,16 +55,17 @@ struct Link {
 }
 
 impl Network {
-    pub(super) fn new(nodes: usize) -> Self {
+    /// Port 0 stands for any. Another run of the same test may still have a fixed port.
+    pub(super) fn new(ports: &[u16]) -> Self {
         let shared = Arc::<Shared>::default();
-        shared.state.lock().unwrap().nodes = vec![None; nodes];
-        let listen = |to| {
-            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        shared.state.lock().unwrap().nodes = vec![None; ports.len()];
+        let listen = |(to, &port)| {
+            let listener = wait_for("a port", || TcpListener::bind(("127.0.0.1", port)).ok());
             let (address, shared) = (listener.local_addr().unwrap(), Arc::clone(&shared));
             thread::spawn(move || accept(&listener, to, &shared));
             address
         };
-        let addresses = (0..nodes).map(listen).collect();
+        let addresses = ports.iter().enumerate().map(listen).collect();
         Self { addresses, shared }
     }
 

@@ -8,6 +8,7 @@ use crate::cli::broker::Broker;
 #[derive(Debug)]
 pub(crate) struct Status {
     pub(crate) own_id: Option<u64>,
+    pub(crate) version: u64,
     pub(crate) is_current: bool,
     pub(crate) leader: Option<u64>,
     pub(crate) members: usize,
@@ -26,6 +27,7 @@ impl Status {
         let reachable = nodes.iter().filter(|it| it["reachable"] == true);
         Some(Self {
             own_id: status["node_id"].as_u64(),
+            version: status["version"].as_u64().unwrap_or(0),
             is_current: status["state"] == "current",
             leader: status["leader"].as_u64(),
             members: nodes.len(),

@@ -40,7 +40,7 @@ pub enum BackupStep {
     Part(u64, Vec<Bytes>),
     /// The backup cannot be taken or read, for this reason.
     Failed(String),
-    /// Asks for a phase. Part 0 answers the last one. Needs cluster version 4.
+    /// Asks for a phase. Part 0 answers the last one.
     Begin(GroupId, BackupPhase),
     /// One of the other phases is complete.
     Complete(BackupPhase),

@@ -4,7 +4,7 @@
 //! entries: a member receives a snapshot, a disk is full or has stalled, or a link carries only
 //! heartbeats. Requests would then wait without limit.
 
-use tanda_model::{Feature, Millis, NodeFault};
+use tanda_model::{Millis, NodeFault};
 use tanda_node::Entries;
 use tanda_wal::Disk;
 
@@ -47,8 +47,8 @@ impl CommitWatch {
             return false;
         };
         watch.update(cx.now, entries);
-        let is_stuck = Feature::Fitness.is_in(own.configuration.version)
-            && watch.must_step_down(cx.now, Succession::new(cx.now, own, cx.published, entries));
+        let is_stuck =
+            watch.must_step_down(cx.now, Succession::new(cx.now, own, cx.published, entries));
         if is_stuck && watch.is_overdue() {
             let fault = Observation::Fault(NodeFault::CannotCommit);
             own.fitness.observe(cx.now, fault, cx.out);

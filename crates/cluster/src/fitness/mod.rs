@@ -20,9 +20,7 @@ mod succession;
 use std::collections::BTreeMap;
 
 use tanda_consensus::TICK_MS;
-use tanda_model::{
-    FaultyLink, Feature, LinkFault, Millis, NodeFault, NodeId, NodeTimings, Unfitness,
-};
+use tanda_model::{FaultyLink, LinkFault, Millis, NodeFault, NodeId, NodeTimings, Unfitness};
 use tanda_wal::Disk;
 
 pub(crate) use self::commit_watch::CommitWatch;
@@ -60,8 +58,6 @@ pub(crate) struct Fitness {
     connectivity: Connectivity,
     history: FaultHistory,
     suspended_ticks: u64,
-    /// The cluster version lets nodes exchange their grades.
-    shares_grades: bool,
 }
 
 /// What any member can learn about the disk and the links that it shares with the node's others.
@@ -110,26 +106,21 @@ impl Fitness {
     ) {
         let Cx { now, published, .. } = *cx;
         let out = &mut *cx.out;
-        self.shares_grades = Feature::Fitness.is_in(configuration.version);
+
         if self.slow_disk.is_slow() {
             self.on_fault(now, NodeFault::SlowDisk, out);
         }
-        if Feature::Timings.is_in(configuration.version) {
-            self.timings.on_tick(now, self.own_timings(now), peers, out);
-            self.slow_disk.majority_ms = self.timings.majority_sync_ms(peers);
-        }
-        if Feature::RelayedLinks.is_in(configuration.version) {
-            self.reachability
-                .on_tick(now, &self.link_faults, peers, out);
-        }
+
+        self.timings.on_tick(now, self.own_timings(now), peers, out);
+        self.slow_disk.majority_ms = self.timings.majority_sync_ms(peers);
+
+        self.reachability
+            .on_tick(now, &self.link_faults, peers, out);
         self.reports.on_tick(peers);
         let sends_probes = |id| self.reports.get(id).is_some();
         let links = (self.links).on_tick(now, out.from, peers, &self.reachability, sends_probes);
         let reported = self.reports.current().flat_map(|it| &it.1.links);
         self.link_faults = reported.chain(&links).copied().collect();
-        if !self.shares_grades {
-            return;
-        }
         let is_suspended = published.hosting.suspended().next().is_some();
         self.judge(now, configuration, is_suspended, out);
         let report = FitnessReport {
@@ -179,23 +170,16 @@ impl Fitness {
     }
 
     pub(crate) fn grades(&self, now: Millis, own_id: NodeId) -> Grades {
-        let mut all = BTreeMap::new();
-        if self.shares_grades {
-            let of_links = self.connectivity.confirmed_grade();
-            all.extend(self.reports.grades());
-            all.insert(own_id, self.history.grade(now).max(of_links));
-        } else {
-            let timings = self.describe_timings(now, own_id).into_iter();
-            all.extend(timings.filter_map(|(id, it)| it.is_disk_slow.then_some((id, Grade::Slow))));
-        }
+        let of_links = self.connectivity.confirmed_grade();
+        let mut all: BTreeMap<_, _> = self.reports.grades().collect();
+        all.insert(own_id, self.history.grade(now).max(of_links));
         all.retain(|_, it| *it != Grade::Fit);
         Grades(all)
     }
 
-    /// Whether the disk is full or has stalled. Without grades, that includes its recovery.
+    /// Whether the disk is full or has stalled.
     pub(crate) fn is_disk_impaired(&self, now: Millis) -> bool {
         self.history.is_present(now, NodeFault::StalledDisk)
-            || !self.shares_grades && self.history.is_recent(now, NodeFault::StalledDisk)
     }
 
     /// Whether the node's links cannot carry its clients' requests, while other nodes can serve.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_forward::Leader;
-use tanda_model::{ClusterView, GroupId, GroupView, Millis, NodeId, OwnState};
+use tanda_model::{CLUSTER_VERSION_MIN, ClusterView, GroupId, GroupView, Millis, NodeId, OwnState};
 
 use super::{
     Assignment, GroupPlan, Handoff, HandoffBody, LedGroup, ReplicaCommand, ReplicaReport,
@@ -143,6 +143,10 @@ impl Hosting {
         grades: &Grades,
         out: &mut Vec<Handoff>,
     ) -> Result<(), String> {
+        // Until then, a replica could follow a leader of an earlier release.
+        if configuration.version < CLUSTER_VERSION_MIN {
+            return Ok(());
+        }
         let (own_id, is_current) = (
             view.own_id.unwrap_or_default(),
             view.own_state == OwnState::Current,

@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use tanda_consensus::ReadId;
 use tanda_forward::Gateway;
 use tanda_model::{
-    AdminReply, AdminRequest, ConnId, Event, Feature, Millis, NodeId, PublishError, PublishResult,
+    AdminReply, AdminRequest, ConnId, Event, Millis, NodeId, PublishError, PublishResult,
     QueueEvent, ReplyTo, Request, ScriptRun,
 };
 use tanda_node::{Node, is_read_reply};
@@ -416,10 +416,7 @@ impl<D: Disk> Leadership<D> {
             // The graces must arrive before the election starts, so they must fit in a control
             // packet.
             let fits = graces.weight_bytes() <= TrafficClass::Control.packet_bytes_max() / 2;
-            if Feature::GraceHandover.is_in(members.own.configuration.version)
-                && !graces.is_empty()
-                && fits
-            {
+            if !graces.is_empty() && fits {
                 members
                     .own
                     .peers

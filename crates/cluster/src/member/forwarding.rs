@@ -3,8 +3,8 @@
 
 use tanda_forward::{CallOrigin, Leader, Multiplexer};
 use tanda_model::{
-    AdminReply, AdminRequest, CALLS, ConnId, Event, Feature, GroupId, GroupReply, GroupRequest,
-    Millis, NodeId, OwnState, QueueRequest, ReplyTo, Request, Return,
+    AdminReply, AdminRequest, CALLS, ConnId, Event, GroupId, GroupReply, GroupRequest, Millis,
+    NodeId, OwnState, QueueRequest, ReplyTo, Request, Return,
 };
 use tanda_wal::Disk;
 
@@ -61,7 +61,7 @@ impl Forwarding {
         if self.meta_link.is_some() {
             return;
         }
-        self.multiplexer.set_cluster_version(published.view.version);
+
         if let Some(leader) = meta {
             self.multiplexer.set_leader(now, GroupId::META, leader);
         }
@@ -152,9 +152,7 @@ impl Forwarding {
             it.node.drain_released(&mut self.events);
             rewrite(&mut self.events);
             self.send_calls(now, it.term, out);
-            if self.routes_publishes
-                && Feature::LocalRouting.is_in(membership.configuration.version)
-            {
+            if self.routes_publishes {
                 it.routes
                     .follow(now, it.term, &it.node, &membership.peers, out);
                 it.routes.hold(now, &mut self.events, &membership.peers);

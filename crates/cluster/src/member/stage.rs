@@ -16,7 +16,7 @@ use crate::leases::routes::RouteNotice;
 use crate::member::peer_end::PeerEnd;
 use crate::member::role::Role;
 use crate::member::stop::Stop;
-use crate::membership::configuration::{is_plain, is_valid_info};
+use crate::membership::configuration::{is_plain, is_valid_info, unfinalized_problem};
 use crate::membership::joining::{Joined, Joining};
 use crate::membership::{Cx, GroupMembership};
 use crate::network::packet::{Applicant, Body, Envelope};
@@ -248,6 +248,12 @@ fn receive<D: Disk>(
     context: PacketContext<'_>,
 ) -> Result<(), Stop> {
     let (cluster_id, from, to) = (envelope.cluster_id, envelope.from, envelope.to);
+    if !matches!(envelope.body, Body::Status(_)) && it.must_ignore(cx, from) {
+        if let Some(status) = it.peers.status(from) {
+            cx.out.note(unfinalized_problem(&status.info.address));
+        }
+        return Ok(());
+    }
     let is_own_cluster = cluster_id == it.configuration.cluster_id;
     let is_for_us =
         is_own_cluster && [it.id, NodeId(0)].contains(&to) && ![it.id, NodeId(0)].contains(&from);

@@ -6,7 +6,7 @@ use tanda_model::GroupId;
 
 use serde::{Deserialize, Serialize};
 use tanda_consensus::Members;
-use tanda_model::{Membership, NodeId, NodeInfo};
+use tanda_model::{CLUSTER_VERSION_MIN, Membership, NodeId, NodeInfo};
 
 /// The maximum number of nodes in a cluster.
 pub(crate) const NODES_MAX: usize = 16;
@@ -61,6 +61,11 @@ impl ClusterConfiguration {
             version,
             ..self.clone()
         }
+    }
+
+    /// The configuration at the oldest version at which an engine runs; `None` if it has that.
+    pub(crate) fn raised(&self) -> Option<Self> {
+        (self.version < CLUSTER_VERSION_MIN).then(|| self.with_version(CLUSTER_VERSION_MIN))
     }
 
     pub(crate) fn add(&mut self, instance: u128, info: NodeInfo, membership: Membership) {
@@ -176,6 +181,16 @@ pub(crate) fn check_version(own: &NodeInfo, version: u16) -> Result<(), String> 
          upgrade this node to the release of the others",
         own.release, own.version
     ))
+}
+
+/// Why this node does not serve beside a node of an earlier release, and what to do.
+#[must_use]
+pub fn unfinalized_problem(peer: &str) -> String {
+    format!(
+        "the cluster is below version {CLUSTER_VERSION_MIN}, and the node at {peer} runs an \
+         earlier release, so this node cannot serve; either run 0.1.6 on every node and then \
+         `tanda cluster finalize`, or stop all nodes and start this release on each"
+    )
 }
 
 /// Whether another node's details are safe to store, log and send on.

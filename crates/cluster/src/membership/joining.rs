@@ -8,7 +8,7 @@ use tanda_node::Node;
 use tanda_wal::Disk;
 
 use crate::membership::configuration::{
-    ClusterConfiguration, check_version, is_plain, is_valid_info,
+    ClusterConfiguration, check_version, is_plain, is_valid_info, unfinalized_problem,
 };
 use crate::network::packet::{Applicant, Body, Outbox};
 use crate::{MemberConfig, OpenError};
@@ -100,9 +100,12 @@ impl Joining {
             Body::NotYet(Some(leader)) if !is_plain(&leader) => {}
             Body::NotYet(leader) => self.found = Some(leader.or_else(|| self.found.take()?)),
             Body::Welcome(configuration) if configuration.is_valid() && !self.has_data => {
-                return configuration
-                    .id_of(config.instance())
-                    .map(|_| Joined::Admitted(configuration));
+                configuration.id_of(config.instance())?;
+                let is_old = config.group().is_meta() && configuration.raised().is_some();
+                return Some(match is_old {
+                    true => Joined::Refused(unfinalized_problem(&config.join.join(" or "))),
+                    false => Joined::Admitted(configuration),
+                });
             }
             Body::OtherVersion(version) => {
                 return check_version(&config.info, version)

@@ -12,7 +12,7 @@ mod retention;
 use bytes::Bytes;
 use tanda_consensus::{Body as Raft, Group, Message};
 use tanda_forward::Gateway;
-use tanda_model::{Millis, NodeId, RemainingGraces};
+use tanda_model::{CLUSTER_VERSION_MIN, Millis, NodeId, RemainingGraces};
 use tanda_node::{BackgroundJob, Entries, Follower};
 use tanda_wal::Disk;
 
@@ -140,6 +140,20 @@ impl<D: Disk> GroupMembership<D> {
                 .replication
                 .with_closed_log(&self.peers, cx.out, change),
         }
+    }
+
+    /// Whether the meta group waits for the oldest version at which an engine runs, and `peer` has
+    /// not reported a release that can raise it. As the leader, such a peer would keep the version.
+    pub(crate) fn must_ignore(&self, cx: &Cx<'_, D>, peer: NodeId) -> bool {
+        let is_old = |version| version < CLUSTER_VERSION_MIN;
+        let newest = || ClusterConfiguration::version_of(cx.role.entries()?.newest_configuration());
+        is_old(self.configuration.version)
+            && cx.config.group().is_meta()
+            && newest().is_none_or(is_old)
+            && self
+                .peers
+                .status(peer)
+                .is_none_or(|it| it.info.version <= CLUSTER_VERSION_MIN)
     }
 
     pub(crate) fn on_raft(
@@ -409,7 +423,10 @@ impl<D: Disk> GroupMembership<D> {
         let term = self.group().term();
         if let Role::Follower(mut follower) = cx.role.take() {
             follower.set_cluster_version(self.configuration.version);
-            let started = follower.promote(cx.now, term, offset_ms, self.reporter.start_ms());
+            // No record of the engine can then be committed without the version that allows it.
+            let raised = self.configuration.raised().map(|it| it.encode());
+            let start_ms = self.reporter.start_ms();
+            let started = follower.promote(cx.now, term, offset_ms, start_ms, raised);
             let mut node =
                 started.map_err(|error| format!("the engine cannot start: {}", error.problem))?;
             // Schedules must not run by the engine's clock in the first round.
@@ -419,7 +436,8 @@ impl<D: Disk> GroupMembership<D> {
             *cx.role = Role::Leader(Box::new(it));
             self.reporter.report_soon();
         }
-        Ok(())
+        // Raft must know of a raised version before the leader changes the configuration again.
+        self.synchronize(cx)
     }
 
     /// Runs the leader's cluster duties, and steps down if it should.

@@ -98,7 +98,7 @@ impl LinkMonitor {
         }
     }
 
-    /// Returns the faults. A peer `sends_probes` once it knows the cluster version.
+    /// Returns the faults. A peer `sends_probes` once it has sent a report.
     pub(crate) fn on_tick(
         &mut self,
         now: Millis,

@@ -116,20 +116,18 @@ pub(crate) enum Body {
     Digest(ReadId, u64),
     /// The cluster runs this version, which the applicant does not support.
     OtherVersion(u16),
-    /// The nodes whose `Heard` packets reach the sender directly. Needs cluster version 2.
+    /// The nodes whose `Heard` packets reach the sender directly.
     Heard(Vec<NodeId>),
     /// The term and remaining grace periods that a leader sends to its successor before a handover.
-    /// Needs cluster version 2.
     Graces(u32, RemainingGraces),
-    /// From the meta leader, with the request for a lease that it answers. Needs cluster version 2.
+    /// From the meta leader, with the request for a lease that it answers.
     Routes(Option<ReadId>, RouteNotice),
     /// Acknowledges a `Routes` that answered no request.
     RoutesSeen(RouteRevision),
-    /// Needs cluster version 3.
     Timings(TimingReport),
-    /// With the milliseconds for which the sender has reached a majority. Needs cluster version 4.
+    /// With the milliseconds for which the sender has reached a majority.
     Fitness(FitnessReport, u64),
-    /// Padding follows the envelope. Needs cluster version 4.
+    /// Padding follows the envelope.
     LinkProbe,
 }
 

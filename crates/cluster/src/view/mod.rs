@@ -4,7 +4,10 @@ pub(crate) mod progress;
 pub(crate) mod published;
 pub(crate) mod readiness;
 
-use tanda_model::{ClusterView, GroupId, GroupView, Millis, NodeId, NodeRole, NodeView, OwnState};
+use tanda_model::{
+    CLUSTER_VERSION_MIN, ClusterView, GroupId, GroupView, Millis, NodeId, NodeRole, NodeView,
+    OwnState,
+};
 use tanda_node::{Entries, Store};
 use tanda_wal::Disk;
 
@@ -24,6 +27,7 @@ pub(crate) fn own_state<D: Disk>(
     // There are no entries while the log is being reopened.
     match role.entries().map(Entries::is_stable) {
         _ if it.fitness.is_cut_off() => OwnState::Stale,
+        _ if it.configuration.version < CLUSTER_VERSION_MIN => OwnState::Stale,
         Some(true) | None if it.lease.is_valid(now, published) => OwnState::Current,
         Some(true) => OwnState::Stale,
         Some(false) | None => OwnState::CatchingUp,

@@ -3,9 +3,9 @@
 
 use tanda_cluster::{Packet, TrafficClass};
 use tanda_model::{
-    AdminReply, AdminRequest, BindingSpec, CLUSTER_VERSION, ClusterChange, DeclareQueue,
-    Destination, Event, GroupReply, GroupRequest, PublishError, PublishResult, QueueEvent,
-    QueueRequest, Request, SettleBatch, SubId, SubRequest, SubscribeSpec, VhostId,
+    AdminReply, AdminRequest, BindingSpec, ClusterChange, DeclareQueue, Destination, Event,
+    GroupReply, GroupRequest, PublishError, PublishResult, QueueEvent, QueueRequest, Request,
+    SettleBatch, SubId, SubRequest, SubscribeSpec, VhostId,
 };
 
 use crate::client::QUEUE;
@@ -17,10 +17,10 @@ const DIRECT: &str = "amq.direct";
 const ROUND_TRIP_MS: u64 = 40;
 
 /// Three running hosts of `hosts`, which each lead a data group.
-fn cluster(hosts: usize, version: u16) -> Net {
+fn cluster(hosts: usize) -> Net {
     let mut net = Net::new(hosts);
     for host in &mut net.hosts {
-        (host.config.info.shards, host.config.info.version) = (1, version);
+        host.config.info.shards = 1;
         host.config.log_retention_bytes = 64 << 20;
     }
     let later = net.hosts.split_off(3);
@@ -92,41 +92,39 @@ fn publish_to_each(net: &mut Net, it: &mut Publisher, exchange: &str, names: &[S
 
 #[test]
 fn a_first_publish_or_subscription_costs_no_more_than_a_later_confirm() {
-    for version in [2, CLUSTER_VERSION] {
-        let mut net = cluster(3, version);
-        let names = declare_many(&mut net, 1);
-        net.move_queue(&names[0], 1);
-        slow_down(&mut net);
-        for host in 0..3 {
-            let confirm_ms = ROUND_TRIP_MS * if host == 1 { 1 } else { 2 } + 10;
-            for exchange in ["", DIRECT] {
-                let mut it = Publisher::connect(&mut net, host);
-                let waited_ms = publish_to_each(&mut net, &mut it, exchange, &names);
-                assert!(waited_ms <= confirm_ms, "{host} '{exchange}': {waited_ms}");
-            }
-            let spec = SubscribeSpec {
-                queue: names[0].clone(),
-                needs_leader: host == 1,
-                credit: Some(0),
-                ..SubscribeSpec::default()
-            };
-            let conn = net.send(host, |to| {
-                let (conn, token) = (to.conn, to.token);
-                Request::Sub(SubId { conn, token }, SubRequest::Subscribe(spec))
-            });
-            let waited_ms = net.until(|net| net.has_answer(host, conn));
-            assert!(waited_ms <= confirm_ms, "{host}: {waited_ms}");
-            let event = net.answer(host, conn);
-            assert!(matches!(event, Event::Queue(_, QueueEvent::Subscribed(..))));
-            net.pass(200);
+    let mut net = cluster(3);
+    let names = declare_many(&mut net, 1);
+    net.move_queue(&names[0], 1);
+    slow_down(&mut net);
+    for host in 0..3 {
+        let confirm_ms = ROUND_TRIP_MS * if host == 1 { 1 } else { 2 } + 10;
+        for exchange in ["", DIRECT] {
+            let mut it = Publisher::connect(&mut net, host);
+            let waited_ms = publish_to_each(&mut net, &mut it, exchange, &names);
+            assert!(waited_ms <= confirm_ms, "{host} '{exchange}': {waited_ms}");
         }
+        let spec = SubscribeSpec {
+            queue: names[0].clone(),
+            needs_leader: host == 1,
+            credit: Some(0),
+            ..SubscribeSpec::default()
+        };
+        let conn = net.send(host, |to| {
+            let (conn, token) = (to.conn, to.token);
+            Request::Sub(SubId { conn, token }, SubRequest::Subscribe(spec))
+        });
+        let waited_ms = net.until(|net| net.has_answer(host, conn));
+        assert!(waited_ms <= confirm_ms, "{host}: {waited_ms}");
+        let event = net.answer(host, conn);
+        assert!(matches!(event, Event::Queue(_, QueueEvent::Subscribed(..))));
+        net.pass(200);
     }
 }
 
 #[test]
 fn a_new_connection_to_many_queues_waits_for_a_few_round_trips_at_most() {
     for (is_stale, round_trips) in [(false, 3), (true, 9)] {
-        let mut net = cluster(3, CLUSTER_VERSION);
+        let mut net = cluster(3);
         if is_stale {
             stall_replica(&mut net);
         }
@@ -142,7 +140,7 @@ fn a_new_connection_to_many_queues_waits_for_a_few_round_trips_at_most() {
 
 #[test]
 fn a_stale_replica_divides_no_transaction_whose_queues_are_in_one_group() {
-    let mut net = cluster(3, CLUSTER_VERSION);
+    let mut net = cluster(3);
     let no_room = DeclareQueue {
         name: "full".to_owned(),
         durable: true,
@@ -169,7 +167,7 @@ fn a_stale_replica_divides_no_transaction_whose_queues_are_in_one_group() {
 
 #[test]
 fn a_move_costs_no_lookup_of_another_queue() {
-    let mut net = cluster(3, CLUSTER_VERSION);
+    let mut net = cluster(3);
     let names = declare_many(&mut net, 30);
     net.move_queue(&names[0], 1);
     // Only a lookup could find the queues again.
@@ -189,12 +187,8 @@ fn a_move_costs_no_lookup_of_another_queue() {
 
 #[test]
 fn publishes_keep_their_order_while_their_queues_move_away_and_back() {
-    for (version, is_stale) in [
-        (2, false),
-        (CLUSTER_VERSION, false),
-        (CLUSTER_VERSION, true),
-    ] {
-        let mut net = cluster(3, version);
+    for is_stale in [false, true] {
+        let mut net = cluster(3);
         let names = declare_many(&mut net, 2);
         names.iter().for_each(|it| net.move_queue(it, 1));
         net.pass(500);
@@ -231,7 +225,7 @@ fn publishes_keep_their_order_while_their_queues_move_away_and_back() {
         it.confirm(&mut net);
         for (first, name) in (0..).zip(&names) {
             let expected: Vec<_> = (first..it.count).step_by(2).collect();
-            assert_eq!(numbers_in(&mut net, name), expected, "{version} {is_stale}");
+            assert_eq!(numbers_in(&mut net, name), expected, " {is_stale}");
         }
     }
 }
@@ -239,7 +233,7 @@ fn publishes_keep_their_order_while_their_queues_move_away_and_back() {
 #[test]
 fn publishes_keep_their_order_in_a_queue_that_takes_a_deleted_ones_name() {
     for is_stale in [false, true] {
-        let mut net = cluster(3, CLUSTER_VERSION);
+        let mut net = cluster(3);
         let names = declare_many(&mut net, 3);
         let mut it = Publisher::connect(&mut net, 2);
         publish_to_each(&mut net, &mut it, "", &names);
@@ -269,7 +263,7 @@ fn publishes_keep_their_order_in_a_queue_that_takes_a_deleted_ones_name() {
 
 #[test]
 fn a_publish_follows_a_declaration_that_the_replica_lacks() {
-    let mut net = cluster(3, CLUSTER_VERSION);
+    let mut net = cluster(3);
     let deleted = declare_many(&mut net, 2);
     net.pass(500);
     stall_replica(&mut net);
@@ -294,7 +288,7 @@ fn a_publish_follows_a_declaration_that_the_replica_lacks() {
 
 #[test]
 fn a_publish_does_not_overtake_a_purge_that_the_meta_group_refuses() {
-    let mut net = cluster(3, CLUSTER_VERSION);
+    let mut net = cluster(3);
     // The replica finds the queue while the refusal is on its way.
     net.delay_ms = Box::new(|_, to, it| match (to, it.class) {
         (2, TrafficClass::Replication) if Packet::group_of(&it.bytes).is_meta() => 100,
@@ -314,7 +308,7 @@ fn a_publish_does_not_overtake_a_purge_that_the_meta_group_refuses() {
 
 #[test]
 fn declarations_of_existing_queues_do_not_wait_for_each_other() {
-    let mut net = cluster(3, CLUSTER_VERSION);
+    let mut net = cluster(3);
     let names = declare_many(&mut net, 30);
     slow_down(&mut net);
     let mut it = Publisher::connect(&mut net, 2);
@@ -327,7 +321,7 @@ fn declarations_of_existing_queues_do_not_wait_for_each_other() {
 
 #[test]
 fn a_publish_that_names_a_dead_letter_queue_is_refused() {
-    let (mut net, name) = (cluster(3, CLUSTER_VERSION), format!("{QUEUE}.dlq"));
+    let (mut net, name) = (cluster(3), format!("{QUEUE}.dlq"));
     net.create(0);
     net.pass(500);
     let mut it = Publisher::connect(&mut net, 2);
@@ -354,7 +348,7 @@ fn queues_in_last_group(net: &mut Net) -> u32 {
 
 #[test]
 fn adding_and_removing_a_node_refuses_no_publish() {
-    let mut net = cluster(4, CLUSTER_VERSION);
+    let mut net = cluster(4);
     let names = declare_many(&mut net, 80);
     net.delay_ms = Box::new(|_, _, _| 10);
     let mut it = Publisher::connect(&mut net, 2);

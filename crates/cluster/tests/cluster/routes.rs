@@ -96,10 +96,6 @@ impl Routed {
         Self::on(Net::with_groups(3))
     }
 
-    fn at_version(version: u16) -> Self {
-        Self::configured(|it| it.info.version = version)
-    }
-
     fn configured(change: impl Fn(&mut MemberConfig)) -> Self {
         let mut net = Net::new(3);
         for host in &mut net.hosts {
@@ -470,15 +466,6 @@ fn a_batch_keeps_its_order_if_the_leader_routes_a_part() {
         it.results(2),
         [PublishResult::Refused(PublishError::ExchangeNotFound)]
     );
-}
-
-#[test]
-fn only_the_leader_routes_at_cluster_version_1() {
-    let mut it = Routed::at_version(1);
-    assert_eq!(it.net.view(0).version, 1);
-    for host in 0..3 {
-        assert_eq!(it.publish(host, TOPIC, "a"), (false, true));
-    }
 }
 
 #[test]

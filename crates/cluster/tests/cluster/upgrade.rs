@@ -1,7 +1,11 @@
 //! Rolling upgrades to a release with the next cluster version.
 
-use tanda_cluster::CLUSTER_VERSION;
-use tanda_model::{ClusterChange, ClusterChangeError};
+use std::sync::Arc;
+
+use tanda_model::{
+    CLUSTER_VERSION, CLUSTER_VERSION_MIN, ClusterChange, ClusterChangeError, OwnState,
+};
+use tanda_node::Follower;
 
 use crate::net::Net;
 
@@ -84,4 +88,73 @@ fn a_stopped_cluster_can_skip_a_version() {
     net.pass(1_000);
     assert!((0..3).all(|host| net.view(host).version == NEXT + 1));
     net.assert_holds(2, 0..4);
+}
+
+/// A stopped cluster with the messages 0 to 3, whose meta group is below the oldest version at
+/// which an engine runs. The hosts in `earlier` have the last release that serves there.
+fn stopped_below_the_oldest_version(earlier: &[usize]) -> Net {
+    let mut net = Net::formed();
+    net.create(0);
+    net.publish(0, 0..4);
+    net.assert_converges();
+    (0..3).for_each(|host| net.crash(host));
+    for (number, host) in net.hosts.iter_mut().enumerate() {
+        let (disk, config) = (Arc::new(host.disk.clone()), host.config.node.clone());
+        let mut follower = Follower::open(disk, config, net.now, &mut |_| ()).unwrap();
+        let entries = follower.store().entries().unwrap();
+        let mut configuration = entries.newest_configuration().to_vec();
+        configuration[0] = u8::try_from(CLUSTER_VERSION_MIN - 1).unwrap();
+        let mut log = follower.store_mut().replicated_log();
+        log.force_configuration(&configuration);
+        while let Some(job) = follower.store_mut().take_flush() {
+            follower.on_flushed(net.now, job.run());
+        }
+        if earlier.contains(&number) {
+            host.config.info.version = CLUSTER_VERSION_MIN;
+        }
+    }
+    net
+}
+
+#[test]
+fn a_majority_of_this_release_rises_to_the_oldest_version_and_no_further() {
+    for earlier in [&[][..], &[0], &[2]] {
+        let mut net = stopped_below_the_oldest_version(earlier);
+        net.start_all();
+        net.pass(1_000);
+        assert!((0..3).all(|host| net.view(host).version == CLUSTER_VERSION_MIN));
+        net.assert_holds(1, 0..4);
+    }
+}
+
+#[test]
+fn the_version_rises_whenever_a_leader_fails() {
+    for ms in (0..40).step_by(2) {
+        let mut net = stopped_below_the_oldest_version(&[]);
+        (0..3).for_each(|host| net.start(host));
+        let elected = |net: &mut Net| (0..3).find(|it| net.member(*it).node().is_some());
+        net.delay_ms = Box::new(|_, _, _| 10);
+        net.until(|net| elected(net).is_some());
+        let first = elected(&mut net).unwrap();
+        net.pass(ms);
+        net.crash(first);
+        net.pass(5_000);
+        net.start(first);
+        net.assert_converges();
+        net.pass(1_000);
+        assert!((0..3).all(|host| net.view(host).version == CLUSTER_VERSION_MIN));
+        net.assert_holds(first, 0..4);
+    }
+}
+
+#[test]
+fn a_node_below_the_oldest_version_follows_no_node_of_an_earlier_release() {
+    let mut net = stopped_below_the_oldest_version(&[1, 2]);
+    (0..3).for_each(|host| net.start(host));
+    let last = net.member(0).probe().last_index();
+    net.pass(10_000);
+    assert_eq!(net.member(0).probe().last_index(), last);
+    assert_eq!(net.view(0).own_state, OwnState::Stale);
+    let notices = &net.hosts[0].notices;
+    assert!(notices.iter().any(|it| it.contains("stop all nodes")));
 }

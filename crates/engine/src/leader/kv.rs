@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use tanda_kv::typed::{DataType, Objects};
 use tanda_kv::{Context, Keyspaces, Reply};
 use tanda_model::ids::ExchangeId;
-use tanda_model::{
-    Event, ExchangeKind, Feature, KvError, KvOp, KvReply, KvRequest, Lsn, ReplyTo, VhostId,
-};
+use tanda_model::{Event, ExchangeKind, KvError, KvOp, KvReply, KvRequest, Lsn, ReplyTo, VhostId};
 use tanda_routing::Topology;
 
 use crate::leader::context::Cx;
@@ -144,7 +142,7 @@ impl Kv<'_> {
             now: cx.now,
             wall_offset: config.wall_offset,
             may_add,
-            may_keep_chunks: config.supports(Feature::BlobChunks),
+
             keys_max: config.limits.keys_max,
             objects: &NamedObjects {
                 queues,

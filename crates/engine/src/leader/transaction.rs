@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use tanda_model::content::bcc;
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::{
-    Event, Feature, Lsn, MessageId, PublishBatch, PublishError, PublishItem, PublishResult,
-    PublishTarget, QueueEvent, Reasons, ReplyTo, SettleBatch, SettleError, SettleItem, SettleQueue,
-    SettleResult, Settlement,
+    Event, Lsn, MessageId, PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget,
+    QueueEvent, Reasons, ReplyTo, SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult,
+    Settlement,
 };
 use tanda_routing::budget::COPY_STEPS;
 use tanda_routing::{LastRoute, WatchMatch};
@@ -295,12 +295,7 @@ impl Transaction<'_> {
             let is_new = seen.insert((index, item.id));
             match lease.filter(|_| is_new) {
                 Some(_) => Ok(Default::default()),
-                // A node of cluster version 1 would report the refusal as a success.
-                None if needs_lease(item)
-                    && self.core.config().supports(Feature::ExtendedSettlements) =>
-                {
-                    Err(SettleError::Superseded)
-                }
+                None if needs_lease(item) => Err(SettleError::Superseded),
                 None => Err(SettleError::MessageNotFound),
             }
         });

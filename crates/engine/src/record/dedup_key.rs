@@ -9,7 +9,7 @@ use tanda_model::{DepartureReason, MessageId, Millis, ReplayError};
 use super::reader::Reader;
 
 /// The last byte of a `Removed` record whose keys get an [`Outcome`]. Because the record decides
-/// that, all replicas agree, and no snapshot has an outcome before `cluster finalize`.
+/// that, all replicas agree.
 pub(crate) const KEEPS_OUTCOMES: u8 = 1;
 
 /// Encodes `left: None`.
@@ -29,7 +29,7 @@ pub(crate) struct KeyImage {
     pub(crate) id: MessageId,
     /// When that message was removed; `None` if it is still queued.
     pub(crate) left: Option<Millis>,
-    /// `None` if the message is queued, or left before [`tanda_model::Feature::KeyOutcomes`].
+    /// `None` if the message is queued, or left before format version 7.
     pub(crate) outcome: Option<Outcome>,
 }
 

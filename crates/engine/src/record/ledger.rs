@@ -22,8 +22,7 @@ pub(crate) fn encode(ledger: &Ledger, queue: QueueId, now: Millis) -> Vec<u8> {
     record
 }
 
-/// The record for a snapshot or a move; `None` if the queue's messages imply all counts. That is
-/// always so before [`tanda_model::Feature::Ledger`], whose nodes could not read the record.
+/// The record for a snapshot or a move; `None` if the queue's messages imply all counts.
 pub(crate) fn encode_if_needed(ledger: &Ledger, queue: QueueId, now: Millis) -> Option<Vec<u8>> {
     let is_needed = ledger.departed_total() > 0 || ledger.refused > 0 || ledger.duplicates > 0;
     is_needed.then(|| encode(ledger, queue, now))

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::manage::policy::PolicyEntry;
+use tanda_model::parameter::definition::Definition;
 use tanda_model::settings::QueueSettings;
+use tanda_model::settings::Setting;
 use tanda_model::{DeliveryDurability, Lsn, Millis, ReplayError};
 
 use crate::record::atomic::HEADER;
@@ -101,9 +104,12 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
 }
 
 fn shortest_dedup_window_ms(parameters: &Parameters) -> u64 {
-    let windows = parameters
-        .policies()
-        .filter_map(|(_, it)| super::dedup_windows::window_ms(&it));
+    let window_ms = |(_, it): (_, PolicyEntry)| {
+        let definition = Definition::parse(&it.policy.definition, it.kind).ok()?;
+        let window = definition.values.get(Setting::DedupWindow)?;
+        window.as_integer()?.try_into().ok()
+    };
+    let windows = parameters.policies().filter_map(window_ms);
     windows.min().unwrap_or(u64::MAX)
 }
 

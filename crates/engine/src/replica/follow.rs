@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::ids::QueueIndex;
-use tanda_model::{ApiKeyTable, Feature, Lsn, PageSlot, QuotaTable, UserTable, VhostId};
-use tanda_routing::{ExchangeKinds, TopologyRecord};
+use tanda_model::{ApiKeyTable, Lsn, PageSlot, QuotaTable, UserTable, VhostId};
+use tanda_routing::ExchangeKinds;
 
 use super::Replica;
-use super::dedup_windows::DedupWindows;
+
 use crate::SegmentUse;
 use crate::record::catalog::CatalogRecord;
 use crate::record::page::PageWritten;
@@ -27,7 +27,7 @@ pub(super) struct Following {
     api_keys: Option<u64>,
     users: PublishedUsers,
     has_quotas: bool,
-    dedup_windows: DedupWindows,
+
     next_queue: QueueIndex,
     next_bucket: u32,
     are_buckets_swept: bool,
@@ -38,13 +38,6 @@ pub(super) struct Following {
 
 impl Following {
     pub(super) fn on_catalog_change(&mut self, record: &CatalogRecord) {
-        if let CatalogRecord::Parameter(it) = record
-            && let Some(vhost) = it.key.vhost
-        {
-            self.dedup_windows.forget(vhost);
-        } else if let CatalogRecord::Topology(TopologyRecord::VhostDeleted(vhost)) = record {
-            self.dedup_windows.forget(*vhost);
-        }
         // A quota is a parameter, and ends with its virtual host, user or key.
         self.has_quotas &= matches!(
             record,
@@ -159,8 +152,8 @@ impl Replica {
         self.catalog_bytes() + (self.following.queue_bytes + throttles) as u64
     }
 
-    /// Takes a bounded step of dropping expired deduplication keys, idle throttle buckets, deleted
-    /// collections and the tables of empty queues. Returns true if the sweep is not complete.
+    /// Takes a bounded step of dropping idle throttle buckets, deleted collections and the tables
+    /// of empty queues. Returns true if the sweep is not complete.
     pub fn sweep(&mut self) -> bool {
         let had_garbage = self.state.keyspaces.free_garbage(SWEEP_STEPS as usize);
         let (now, it) = (self.newest_time(), &mut self.following);
@@ -176,9 +169,7 @@ impl Replica {
             return true;
         }
         it.are_buckets_swept = true;
-        let mut steps = 0;
-        while steps < SWEEP_STEPS as usize {
-            steps += 1;
+        for _ in 0..SWEEP_STEPS {
             if it.next_queue >= self.state.queues.end() {
                 (it.queue_bytes, it.swept_bytes, it.next_queue) = (it.swept_bytes, 0, 0);
                 it.are_buckets_swept = had_garbage;
@@ -186,22 +177,6 @@ impl Replica {
             }
             if let Some(queue) = self.state.queues.get_mut(it.next_queue) {
                 let (state, index) = (&mut queue.state, &mut queue.by_position);
-                let window_ms = state.own_settings().dedup_window_ms;
-                if !self.config.supports(Feature::KeyExpiry)
-                    && state
-                        .dedup
-                        .next_end(window_ms)
-                        .is_some_and(|end| end <= now)
-                {
-                    let parameters = &self.state.parameters;
-                    let window_ms = it.dedup_windows.longest_ms(parameters, state, &mut steps);
-                    while state.dedup.pop_ended(window_ms, now).is_some() {
-                        steps += 1;
-                        if steps >= SWEEP_STEPS as usize {
-                            return true;
-                        }
-                    }
-                }
                 if index.is_empty() {
                     state.trim();
                 }

@@ -3,7 +3,6 @@
 //! A salvaged log can lack records. Replay therefore skips positions that it does not know, and
 //! keeps messages whose queue is described later. A queue still unnamed at the end is damage.
 
-mod dedup_windows;
 pub(crate) mod describe;
 pub(crate) mod digest;
 pub(crate) mod expand;

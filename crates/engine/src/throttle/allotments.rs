@@ -27,8 +27,6 @@ const REFUSED_WINDOWS: u64 = 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct Allotments {
-    /// The cluster version allows them.
-    pub(crate) are_supported: bool,
     /// By bucket. Such a bucket is never dropped.
     held: BTreeMap<u32, Held>,
     /// The sum of their limits.
@@ -85,8 +83,7 @@ impl Allotments {
     pub(super) fn possible_limit(&self, now: Millis, need: Need) -> Option<ThrottleLimit> {
         let refused_until = self.refused_until.get(&need.throttle);
         need.sole_limit.filter(|it| {
-            self.are_supported
-                && it.window_ms <= WINDOW_MS_MAX
+            it.window_ms <= WINDOW_MS_MAX
                 && it.max_deliveries <= ALLOTTED_MAX - self.limits_total
                 && self.held.len() < HELD_MAX
                 && refused_until.is_none_or(|at| *at <= now)

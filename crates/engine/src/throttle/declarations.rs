@@ -2,20 +2,11 @@
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
-    GroupId, KeyPart, Millis, SubscribeError, ThrottleLimit, ThrottleSpec, ThrottleUnit, VhostId,
+    GroupId, KeyPart, Millis, SubscribeError, ThrottleLimit, ThrottleSpec, ThrottleUnit,
 };
 
 use super::entry::Throttle;
 use super::registry::Throttles;
-
-/// How a queue's declarations identify their throttles.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Namespace {
-    /// `None` for the whole broker.
-    pub(crate) vhost: Option<VhostId>,
-    /// Every node knows that a marked throttle continues the history of an unmarked one.
-    pub(crate) has_marks: bool,
-}
 
 /// The declarations of one qualified name, which can differ in their key and unit.
 #[derive(Clone, Copy, derive_more::Constructor)]
@@ -85,20 +76,12 @@ impl<'a> Variants<'a> {
     }
 
     /// The key in the records of a queue's new declaration. A queue has one throttle for equal
-    /// declarations, so that a withdrawal finds it. Two units need a mark in any cluster version.
-    pub(super) fn key_for(
-        self,
-        spec: &ThrottleSpec,
-        queue: QueueIndex,
-        has_marks: bool,
-    ) -> Vec<KeyPart> {
+    /// declarations, so that a withdrawal finds it.
+    pub(super) fn key_for(self, spec: &ThrottleSpec, queue: QueueIndex) -> Vec<KeyPart> {
         let mut all = self.declared().map(|it| it.1);
         match all.find(|it| it.agrees_with(spec) && it.queues.contains_key(&queue)) {
             Some(it) => it.marked_key(),
-            None => {
-                let is_marked = has_marks || self.has_other_unit(spec.counts);
-                ThrottleUnit::join(&spec.key, is_marked.then_some(spec.counts))
-            }
+            None => ThrottleUnit::join(&spec.key, Some(spec.counts)),
         }
     }
 }

@@ -12,7 +12,7 @@ use tanda_model::{GroupId, KeyPart, Millis, ThrottleName, ThrottleSpec, Throttle
 
 use super::availability::Availability;
 use super::buckets::{BucketKey, Buckets};
-use super::declarations::{Namespace, Variants};
+use super::declarations::Variants;
 use super::entry::{Ownership, Scope, Throttle};
 use super::history::History;
 use super::lines::Lines;
@@ -45,8 +45,7 @@ pub(crate) struct Throttles {
     pub(crate) recheck: VecDeque<(u32, u32)>,
     /// Queues with messages still waiting for a withdrawn throttle.
     pub(crate) draining: Vec<QueueIndex>,
-    /// The next queue whose declarations may be in the wrong namespace.
-    pub(crate) migrate_from: Option<QueueIndex>,
+
     /// In the meta group: no open grant has a longer term. The log keeps this for the next leader.
     pub(crate) term_ms_max: u64,
     /// In the meta group: the throttles whose owner may no longer be their only user.
@@ -70,7 +69,7 @@ impl Throttles {
             overrides: Overrides::default(),
             recheck: VecDeque::new(),
             draining: Vec::new(),
-            migrate_from: None,
+
             term_ms_max: TERM_MS_MIN,
             redeclared: BTreeSet::new(),
             lines: Lines::default(),
@@ -149,14 +148,14 @@ impl Throttles {
     /// Adds a subscriber's declaration and returns the throttle's index.
     pub(crate) fn declare(
         &mut self,
-        namespace: Namespace,
+        namespace: Option<VhostId>,
         spec: &ThrottleSpec,
         queue: QueueIndex,
         by: Declarer,
         now: Millis,
     ) -> u32 {
-        let name = spec.qualified_name(namespace.vhost);
-        let key = Variants::new(self, &name).key_for(spec, queue, namespace.has_marks);
+        let name = spec.qualified_name(namespace);
+        let key = Variants::new(self, &name).key_for(spec, queue);
         let at = self.find_or_add(&name, &key);
         let kept = self.overrides.history_limits(&name);
         if let Some(it) = self.at_mut(at) {
@@ -458,7 +457,6 @@ impl Throttles {
         self.buckets.has_open()
             || !self.recheck.is_empty()
             || !self.draining.is_empty()
-            || self.migrate_from.is_some()
             || self.overrides.has_unchecked_units()
             || self.next_time().is_some_and(|at| at <= now)
     }

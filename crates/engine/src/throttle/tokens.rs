@@ -14,7 +14,7 @@ use super::lead::Lead;
 use super::recent_tenants::RecentTenants;
 use super::registry::Throttles;
 use super::request_parts::RequestParts;
-use super::term::{Delays, TERM_MS_MIN};
+use super::term::Delays;
 
 /// Unused tokens go back after this time, because other groups may need them.
 const KEEP_MS: u64 = 50;
@@ -29,8 +29,7 @@ pub(crate) struct Tokens {
     pub(crate) allotments: Allotments,
     pub(crate) delays: Delays,
     pub(crate) lead: Lead,
-    /// The cluster version allows a [`GrantRequest`].
-    pub(crate) may_own: bool,
+
     /// By bucket, the open charges of the previous leader.
     pub(crate) inherited: BTreeMap<u32, u64>,
     /// The throttles that were recalled after the last request was sent.
@@ -271,7 +270,7 @@ impl Throttles {
         now: Millis,
         group: GroupId,
         next_job: impl Fn(&Self, u32) -> Option<NextJob>,
-    ) -> Option<CallKind> {
+    ) -> Option<GrantRequest> {
         while let tokens = self.tokens.as_mut()?
             && let Some((at, bucket)) = tokens.timers.first().copied().filter(|it| it.0 <= now)
         {
@@ -297,14 +296,10 @@ impl Throttles {
         );
         it.asked = Some((buckets.clone(), now));
         let throttles = buckets.iter().map(|at| self.buckets.at(*at).throttle);
-        let term_ms = if it.may_own {
-            it.delays.term_ms(throttles)
-        } else {
-            TERM_MS_MIN
-        };
+        let term_ms = it.delays.term_ms(throttles);
         it.term_ms = term_ms;
         it.recalled.clear();
-        let may_own = it.may_own;
+
         let asks = buckets.iter().zip(demands).map(|(&bucket, demand)| {
             let needed = Availability::new(self, bucket, now).next_needed();
             RequestParts(self).ask(bucket, demand.max(needed))
@@ -315,9 +310,6 @@ impl Throttles {
             reports,
             asks: asks.collect(),
         };
-        if !may_own {
-            return Some(CallKind::Tokens(request));
-        }
         let queues = buckets
             .iter()
             .map(|at| self.buckets.at(*at).waiting_queues());
@@ -325,14 +317,14 @@ impl Throttles {
             .iter()
             .take_while(|_| must_declare)
             .filter(|(_, it)| it.subscribers > 0);
-        Some(CallKind::Grants(Box::new(GrantRequest {
+        Some(GrantRequest {
             tokens: request,
             term_ms,
             queues: queues.collect(),
             jobs: buckets.iter().map(|at| next_job(self, *at)).collect(),
             cursors: RequestParts(self).cursors(&buckets),
             replaceable: declared.map(|(_, it)| it.rules.replaceable()).collect(),
-        })))
+        })
     }
 
     /// The next request for allotments, if one is due.
@@ -352,9 +344,6 @@ impl Throttles {
             limit: it.limit,
             held: it.held,
         });
-        if !tokens.may_own {
-            return Some(CallKind::Allot(group, asks.collect()));
-        }
         let queues = due.iter().map(|it| self.buckets.at(it.0).waiting_queues());
         Some(CallKind::Allotments(AllotmentRequest {
             group,

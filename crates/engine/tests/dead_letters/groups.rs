@@ -217,21 +217,19 @@ fn a_backup_has_the_dead_letters_of_a_queue_that_is_deleted_meanwhile() {
 
 #[test]
 fn dead_letters_that_cannot_be_logged_are_sent_from_memory() {
-    for (version, room_bytes) in [(1, None), (2, Some(0))] {
-        let mut w = world("drop-head");
-        w.h.engine.conditions().set_cluster_version(version);
-        w.send(&Msg::to("in", "second"));
-        w.h.journal.room_bytes = room_bytes;
-        delete_source(&mut w);
-        w.h.journal.room_bytes = None;
-        carry(&mut w, Loss::Call, 3);
-        w.h.assert_replicated();
-        carry(&mut w, Loss::Nothing, 3);
-        let mut kinds = (w.h.journal.records.iter()).map(|it| tanda_engine::record_kind(&it.1));
-        assert!(!kinds.any(|it| it.starts_with("Orphan")));
-        assert_eq!(w.all_names(&["dead"])["dead"], ["first"]);
-        assert!(w.calls.is_empty());
-    }
+    let mut w = world("drop-head");
+
+    w.send(&Msg::to("in", "second"));
+    w.h.journal.room_bytes = Some(0);
+    delete_source(&mut w);
+    w.h.journal.room_bytes = None;
+    carry(&mut w, Loss::Call, 3);
+    w.h.assert_replicated();
+    carry(&mut w, Loss::Nothing, 3);
+    let mut kinds = (w.h.journal.records.iter()).map(|it| tanda_engine::record_kind(&it.1));
+    assert!(!kinds.any(|it| it.starts_with("Orphan")));
+    assert_eq!(w.all_names(&["dead"])["dead"], ["first"]);
+    assert!(w.calls.is_empty());
 }
 
 #[test]

@@ -223,36 +223,6 @@ fn a_refused_letter_has_the_same_ledger_entry_when_it_is_repeated() {
 }
 
 #[test]
-fn letters_arrive_once_across_the_end_of_an_upgrade() {
-    for seed in 0..10 {
-        let net = &mut Network::new(3, seed);
-        net.queue("source", &[dead_to("dead"), vec![NO_TTL]].concat());
-        net.queue("dead", &[("x-dedup-key", Value::text("job"))]);
-        let set_version = |net: &mut Network, version| {
-            for group in &mut net.groups {
-                group.engine.conditions().set_cluster_version(version);
-            }
-        };
-        set_version(net, 2);
-        net.timeouts = 100;
-        fill(net, "source", 5, |it| it.header("job", "same"));
-        net.advance(200);
-        let mut records = net.groups.iter().flat_map(|it| &it.journal.records);
-        assert!(
-            records.all(|it| tanda_engine::record_kind(&it.1) != "Relay") && net.receipts() == 0
-        );
-        set_version(net, 3);
-        net.timeouts = 0;
-        net.advance(3_000);
-        assert_eq!(
-            (net.payloads("dead"), net.receipts()),
-            (numbers(5), 0),
-            "seed {seed}"
-        );
-    }
-}
-
-#[test]
 fn a_full_target_or_tenant_holds_back_only_its_own_letters() {
     for net in &mut Network::both() {
         net.queue(

@@ -191,7 +191,6 @@ impl Network {
             CallKind::RelayBatch(_)
                 | CallKind::RelayIfUnchanged(..)
                 | CallKind::ArriveBatch(_)
-                | CallKind::Relay(_)
                 | CallKind::CheckReceipts(..)
         );
         if has_letters && self.random.chance(self.timeouts) {

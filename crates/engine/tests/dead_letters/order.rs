@@ -134,16 +134,11 @@ fn letters_return_in_order_to_a_queue_that_is_full_of_its_own() {
     }
 }
 
-/// A source of an earlier release would take that list for a fairness key's.
 #[test]
-fn returning_letters_get_no_list_of_their_own_before_cluster_version_6() {
-    for version in [5, 6] {
-        let mut net = Network::new(3, 0);
-        (net.groups.iter_mut()).for_each(|it| it.engine.conditions().set_cluster_version(version));
-        assert_eq!(return_to_full_queue(&mut net, 0).len(), 20);
-        let has_list = (net.obstacles.iter()).any(|it| matches!(it, Obstacle::Key(..)));
-        assert_eq!(has_list, version == 6);
-    }
+fn returning_letters_get_a_list_of_their_own() {
+    let mut net = Network::new(3, 0);
+    assert_eq!(return_to_full_queue(&mut net, 0).len(), 20);
+    assert!((net.obstacles.iter()).any(|it| matches!(it, Obstacle::Key(..))));
 }
 
 #[test]

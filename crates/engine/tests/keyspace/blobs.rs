@@ -54,24 +54,19 @@ fn value(w: &mut World, key: &str) -> (Vec<u8>, u64) {
 }
 
 #[test]
-fn a_commit_logs_the_bytes_again_only_for_an_older_cluster() {
-    for (cluster_version, record_bytes) in [(1, 20_000..20_100), (2, 0..100)] {
-        let mut w = with_blob(World::with(EngineConfig {
-            cluster_version,
-            ..EngineConfig::default()
-        }));
-        assert!(record_bytes.contains(&w.log.0.last().unwrap().1.len()));
-        // The chunks outlive the idle time of an upload.
-        w.go(3_600_000);
-        for mut w in [w.restarted(), w] {
-            assert_eq!(value(&mut w, "k"), (content(0), 1));
-            assert_eq!(w.scan_all(None, 9), ["k"]);
-            assert_eq!(w.engine.status().key_count(VhostId::DEFAULT), 1);
-            let (offset, length) = (4_999, 5_002);
-            let read = w.inspect("k", Inspection::BlobRead { offset, length }, "data");
-            let expected = Datum::new(DatumForm::Bytes, &content(0)[4_999..10_001]);
-            assert_eq!(read, Some(Token::Plain(expected)));
-        }
+fn a_commit_does_not_log_the_bytes_again() {
+    let mut w = with_blob(World::with(EngineConfig::default()));
+    assert!(w.log.0.last().unwrap().1.len() < 100);
+    // The chunks outlive the idle time of an upload.
+    w.go(3_600_000);
+    for mut w in [w.restarted(), w] {
+        assert_eq!(value(&mut w, "k"), (content(0), 1));
+        assert_eq!(w.scan_all(None, 9), ["k"]);
+        assert_eq!(w.engine.status().key_count(VhostId::DEFAULT), 1);
+        let (offset, length) = (4_999, 5_002);
+        let read = w.inspect("k", Inspection::BlobRead { offset, length }, "data");
+        let expected = Datum::new(DatumForm::Bytes, &content(0)[4_999..10_001]);
+        assert_eq!(read, Some(Token::Plain(expected)));
     }
 }
 

@@ -3,9 +3,7 @@
 use tanda_model::manage::controls::{ControlChange, SetControl};
 use tanda_model::manage::settings::ChangeSettings;
 use tanda_model::settings::Changes;
-use tanda_model::{
-    AdminCall, CLUSTER_VERSION, LeaseMode, QueueRequest, Request, SubId, SubRequest, VhostId,
-};
+use tanda_model::{AdminCall, LeaseMode, QueueRequest, Request, SubId, SubRequest, VhostId};
 
 use super::network::Network;
 use super::throttles::{SUB, measure, network};
@@ -16,7 +14,7 @@ const QUEUES: [&str; 4] = ["", "a", "b", "c"];
 
 /// Gives each group these throttles, a backlog of jobs with this cost, and a consumer.
 fn start(groups: &[(&str, u64)]) -> Network {
-    let mut net = network(4);
+    let mut net = network();
     for (group, (throttles, cost)) in (1..).zip(groups) {
         declare(&mut net, group, throttles);
         publish(&mut net, group, "", &[*cost; 300]);
@@ -115,7 +113,7 @@ fn costly_jobs_keep_their_turns_and_the_limit_holds_across_failovers() {
 #[test]
 fn refused_jobs_above_the_limit_hold_back_neither_their_own_tenant_nor_another() {
     for throttle in ["api:100/300", "api:100/300:to"] {
-        let mut net = network(CLUSTER_VERSION);
+        let mut net = network();
         (1..=2).for_each(|group| declare(&mut net, group, throttle));
         publish(&mut net, 1, "user", &[15; 1_000]);
         publish(&mut net, 2, "user", &[150; 100]);
@@ -145,7 +143,7 @@ fn refused_jobs_above_the_limit_hold_back_neither_their_own_tenant_nor_another()
 #[test]
 fn a_busy_worker_reaches_the_job_behind_refused_ones() {
     for throttle in ["api:100/300", "api:100/300:to"] {
-        let mut net = network(CLUSTER_VERSION);
+        let mut net = network();
         (1..=2).for_each(|group| declare(&mut net, group, throttle));
         publish(&mut net, 1, "user", &[15; 2_000]);
         publish(&mut net, 2, "refused", &[150, 150, 150, 150, 1]);
@@ -217,7 +215,7 @@ fn no_job_takes_the_only_allotted_token_from_a_job_that_has_reserved_it() {
 #[test]
 fn a_job_above_the_limit_waits_for_a_refused_group_that_asks_again_late() {
     for late_ms in [1_000, 2_000] {
-        let mut net = network(CLUSTER_VERSION);
+        let mut net = network();
         for (group, tenant, cost) in [(1, "user", 100), (3, "large", 100), (2, "large", 150)] {
             declare(&mut net, group, "api:100/300");
             publish(&mut net, group, tenant, &[cost; 100]);
@@ -242,7 +240,7 @@ fn a_job_above_the_limit_does_not_wait_for_a_group_that_cannot_deliver() {
         .into_iter()
         .flat_map(|it| [(it, 2_100), (it, 3_100)])
     {
-        let mut net = network(CLUSTER_VERSION);
+        let mut net = network();
         for (group, tenant, cost) in [(1, "user", 100), (3, "large", 10), (2, "large", 150)] {
             declare(&mut net, group, "api:100/1000");
             publish(&mut net, group, tenant, &[cost; 300]);
@@ -270,7 +268,7 @@ fn a_job_above_the_limit_does_not_wait_for_a_group_that_cannot_deliver() {
 /// A group whose own deliveries have filled the window asks again just as that window ends.
 #[test]
 fn a_bucket_remembers_the_tenant_of_a_group_after_its_window_has_emptied() {
-    let mut net = network(CLUSTER_VERSION);
+    let mut net = network();
     (1..=2).for_each(|group| declare(&mut net, group, "api:100/4000"));
     publish(&mut net, 1, "user", &[100]);
     net.advance(500);
@@ -286,7 +284,7 @@ fn a_bucket_remembers_the_tenant_of_a_group_after_its_window_has_emptied() {
 #[test]
 fn a_job_above_the_limit_takes_no_window_of_a_group_with_a_new_leader() {
     for restarted in [&[1][..], &[0, 1]] {
-        let mut net = network(CLUSTER_VERSION);
+        let mut net = network();
         for (group, tenant, cost) in [(1, "user", 100), (2, "large", 150)] {
             declare(&mut net, group, "api:100/300");
             publish(&mut net, group, tenant, &[cost; 100]);
@@ -310,7 +308,7 @@ fn a_job_above_the_limit_takes_no_window_of_a_group_with_a_new_leader() {
 /// A group whose own delivery has filled the window asks again only after that window.
 #[test]
 fn a_job_above_the_limit_takes_no_window_after_such_a_job_of_a_tenant_that_uses_the_bucket() {
-    let mut net = network(CLUSTER_VERSION);
+    let mut net = network();
     (1..=2).for_each(|group| declare(&mut net, group, "api:100/4000"));
     publish(&mut net, 1, "user", &[100, 150, 100]);
     publish(&mut net, 2, "large", &[150]);
@@ -330,7 +328,7 @@ fn a_job_above_the_limit_takes_no_window_after_such_a_job_of_a_tenant_that_uses_
 
 #[test]
 fn a_job_above_the_limit_takes_no_window_of_a_tenant_that_waits_behind_such_jobs_of_its_own() {
-    let mut net = network(CLUSTER_VERSION);
+    let mut net = network();
     let names = (0..12).map(|it| format!("q{it}"));
     let names = Vec::from_iter(names.filter(|it| net.create(it) == 1));
     for ((token, name), cost) in (100..).zip(&names).zip([100, 150, 150, 150]) {

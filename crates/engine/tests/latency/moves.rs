@@ -11,10 +11,10 @@ const CHUNK_BYTES: u64 = 8 << 10;
 const TARGET: u8 = 3;
 
 /// The queue `q` has one message for each chunk.
-fn backlog(round_trip_ms: u64, chunks: u64, cluster_version: u16) -> Network {
+fn backlog(round_trip_ms: u64, chunks: u64) -> Network {
     let config = EngineConfig {
         page_messages: 4,
-        cluster_version,
+
         ..EngineConfig::default()
     };
     let mut net = Network::new(round_trip_ms, &config);
@@ -59,7 +59,7 @@ fn most_requests_in_flight(net: &Network) -> i32 {
 #[test]
 fn a_move_reaches_half_the_rate_of_a_publisher() {
     let (chunks, chunks_per_s) = (200, 50);
-    let mut net = backlog(60, chunks, 3);
+    let mut net = backlog(60, chunks);
     net.bytes_per_s = chunks_per_s * CHUNK_BYTES;
     let (start, token) = (net.now(), begin_move(&mut net));
     assert_moved(&mut net, token, chunks);
@@ -71,7 +71,7 @@ fn a_move_reaches_half_the_rate_of_a_publisher() {
 #[test]
 fn a_move_keeps_few_chunks_waiting_for_a_slow_link() {
     for (round_trip_ms, chunk_ms, wait_ms_max) in [(2, 10, 50), (2, 80, 400), (60, 800, 1_700)] {
-        let mut net = backlog(round_trip_ms, 60, 3);
+        let mut net = backlog(round_trip_ms, 60);
         net.bytes_per_s = CHUNK_BYTES * 1_000 / chunk_ms;
         let token = begin_move(&mut net);
         assert_moved(&mut net, token, 60);
@@ -82,7 +82,7 @@ fn a_move_keeps_few_chunks_waiting_for_a_slow_link() {
 
 #[test]
 fn a_move_overtakes_a_publisher_that_is_faster_than_single_chunks() {
-    let mut net = backlog(60, 40, 3);
+    let mut net = backlog(60, 40);
     let (token, mut messages) = (begin_move(&mut net), 40);
     let freezes = |net: &Network| {
         net.calls.iter().any(|(_, it)| {
@@ -100,7 +100,7 @@ fn a_move_overtakes_a_publisher_that_is_faster_than_single_chunks() {
 
 #[test]
 fn a_failed_move_leaves_no_chunk_for_the_next_one() {
-    let mut net = backlog(60, 60, 3);
+    let mut net = backlog(60, 60);
     let token = begin_move(&mut net);
     net.advance(1_500);
     net.restart(TARGET.into());
@@ -110,12 +110,4 @@ fn a_failed_move_leaves_no_chunk_for_the_next_one() {
     ));
     let token = begin_move(&mut net);
     assert_moved(&mut net, token, 60);
-}
-
-#[test]
-fn a_source_in_cluster_version_2_gets_one_request_at_a_time() {
-    let mut net = backlog(60, 10, 2);
-    let token = begin_move(&mut net);
-    assert_moved(&mut net, token, 10);
-    assert_eq!(most_requests_in_flight(&net), 1);
 }

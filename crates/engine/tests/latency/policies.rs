@@ -14,9 +14,8 @@ use crate::scenarios::declared::args;
 const QUEUES: [&str; 3] = ["a", "b", "c"];
 
 /// The data groups have one queue each.
-fn network(cluster_version: u16) -> Network {
+fn network() -> Network {
     let config = EngineConfig {
-        cluster_version,
         has_policy_leases: true,
         ..EngineConfig::default()
     };
@@ -58,8 +57,8 @@ fn assert_policy(net: &mut Network, group: usize, name: Option<&str>) {
 }
 
 /// The bytes of the calls for one change beside `others` policies.
-fn cost(cluster_version: u16, others: i64) -> usize {
-    let mut net = network(cluster_version);
+fn cost(others: i64) -> usize {
+    let mut net = network();
     for it in 0..others {
         net.begin(0, set(&format!("other{it}"), "^other", it));
     }
@@ -72,13 +71,12 @@ fn cost(cluster_version: u16, others: i64) -> usize {
 
 #[test]
 fn a_change_sends_no_other_policy() {
-    assert_eq!(cost(3, 20), cost(3, 0));
-    assert!(cost(2, 20) > 10 * cost(3, 20));
+    assert_eq!(cost(20), cost(0));
 }
 
 #[test]
 fn a_group_that_has_missed_changes_gets_them_before_it_serves() {
-    let mut net = network(3);
+    let mut net = network();
     net.admin(0, set("old", ".*", 9));
     net.unreachable = Some(2);
     // Each reply waits until the group has lost its lease.
@@ -96,7 +94,7 @@ fn a_group_that_has_missed_changes_gets_them_before_it_serves() {
 
 #[test]
 fn a_call_after_a_lost_one_has_both_changes() {
-    let mut net = network(3);
+    let mut net = network();
     net.admin(0, set("old", ".*", 9));
     net.calls.clear();
     net.begin(0, clear("old"));
@@ -119,7 +117,7 @@ fn a_call_after_a_lost_one_has_both_changes() {
 #[test]
 fn every_group_has_a_confirmed_change_across_changes_of_leader() {
     for (group, after_ms) in (0..4).flat_map(|group| [10, 50, 80, 120].map(|it| (group, it))) {
-        let mut net = network(3);
+        let mut net = network();
         net.admin(0, set("old", ".*", 9));
         net.begin(0, clear("old"));
         net.advance(after_ms);

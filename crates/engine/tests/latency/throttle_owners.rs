@@ -3,7 +3,7 @@
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng;
 use tanda_model::cluster::call::{CallKind, Order};
-use tanda_model::{CLUSTER_VERSION, Held, QueueRequest, Request, SubRequest};
+use tanda_model::{Held, QueueRequest, Request, SubRequest};
 
 use super::network::Network;
 use super::throttles::{SUB, assert_within_limits, measure, network, publish, subscribe};
@@ -49,7 +49,7 @@ fn publish_for_tenants(net: &mut Network, queue: &str, tenants: usize, each: usi
 #[test]
 fn an_owner_reaches_its_limits_for_every_tenant_without_the_meta_group() {
     for tenants in [1, 300] {
-        let mut net = network(4);
+        let mut net = network();
         publish_for_tenants(&mut net, "a", tenants, 18);
         subscribe(&mut net, 1, &by_key(and(per("api", 1, 100), 500, 60_000)));
         net.advance(700);
@@ -61,7 +61,7 @@ fn an_owner_reaches_its_limits_for_every_tenant_without_the_meta_group() {
 #[test]
 fn every_bucket_follows_its_throttle_although_a_leader_changes_meanwhile() {
     for (step, restarted) in (0..12).zip([0, 1, 2].into_iter().cycle()) {
-        let mut net = network(4);
+        let mut net = network();
         let throttle = by_key(per("api", 2, 600_000));
         publish_for_tenants(&mut net, "a", 400, 1);
         subscribe(&mut net, 1, &throttle);
@@ -82,7 +82,7 @@ fn every_bucket_follows_its_throttle_although_a_leader_changes_meanwhile() {
 
 #[test]
 fn a_large_limit_counts_each_delivery_once_after_several_handovers() {
-    let mut net = network(4);
+    let mut net = network();
     let throttle = per("api", 1_100, 600_000);
     for (group, expected) in [(1, 300), (2, 300), (1, 300), (3, 200)] {
         publish(&mut net, group, 300);
@@ -95,7 +95,7 @@ fn a_large_limit_counts_each_delivery_once_after_several_handovers() {
 #[test]
 fn repeated_elections_count_a_delivery_without_a_release_time_once() {
     for pause_ms in [500, 5_000] {
-        let mut net = network(4);
+        let mut net = network();
         let throttle = per("api", 9, 600_000);
         publish(&mut net, 1, 3);
         subscribe(&mut net, 1, &throttle);
@@ -118,7 +118,7 @@ fn a_window_that_contains_an_election_of_the_owner_keeps_its_limit() {
         // The election comes at each stage between two bursts of deliveries.
         for offset_ms in [0, 50, 150, window_ms - 60, window_ms - 20, window_ms + 20] {
             for late_ms in [50, 2_000] {
-                let mut net = network(4);
+                let mut net = network();
                 publish(&mut net, 1, 150);
                 subscribe(&mut net, 1, &throttle);
                 net.advance(2 * window_ms);
@@ -140,24 +140,22 @@ fn a_window_that_contains_an_election_of_the_owner_keeps_its_limit() {
 
 #[test]
 fn a_new_leader_without_throttles_withdraws_those_of_its_predecessor() {
-    for version in [3, 4] {
-        let mut net = network(version);
-        subscribe(&mut net, 1, &per("api", 1, 1_000));
-        net.advance(1_000);
-        net.unreachable = Some(0);
-        cancel(&mut net, 1);
-        net.advance(1_000);
-        net.restart(1);
-        net.unreachable = None;
-        publish(&mut net, 2, 50);
-        subscribe(&mut net, 2, &per("api", 100, 1_000));
-        assert_eq!(measure(&mut net, 5_000).len(), 50, "version {version}");
-    }
+    let mut net = network();
+    subscribe(&mut net, 1, &per("api", 1, 1_000));
+    net.advance(1_000);
+    net.unreachable = Some(0);
+    cancel(&mut net, 1);
+    net.advance(1_000);
+    net.restart(1);
+    net.unreachable = None;
+    publish(&mut net, 2, 50);
+    subscribe(&mut net, 2, &per("api", 100, 1_000));
+    assert_eq!(measure(&mut net, 5_000).len(), 50);
 }
 
 #[test]
 fn an_undeclared_throttle_returns_to_the_meta_group() {
-    let mut net = network(4);
+    let mut net = network();
     let throttle = per("api", 3, 600_000);
     publish(&mut net, 1, 2);
     subscribe(&mut net, 1, &throttle);
@@ -174,7 +172,7 @@ fn an_undeclared_throttle_returns_to_the_meta_group() {
 #[test]
 fn a_queue_continues_after_the_only_worker_of_another_has_restarted() {
     for absent_ms in (0..300).step_by(20) {
-        let (mut net, throttle) = (network(CLUSTER_VERSION), per("api", 60, 400));
+        let (mut net, throttle) = (network(), per("api", 60, 400));
         for group in [1, 2] {
             publish(&mut net, group, 300);
             subscribe(&mut net, group, &throttle);
@@ -195,7 +193,7 @@ fn a_queue_continues_after_the_only_worker_of_another_has_restarted() {
 }
 
 #[test]
-fn a_throttle_holds_across_handovers_failovers_and_an_upgrade() {
+fn a_throttle_holds_across_handovers_and_failovers() {
     let mut recalled = 0;
     for seed in 0..16 {
         println!("seed {seed}");
@@ -209,14 +207,9 @@ fn a_throttle_holds_across_handovers_failovers_and_an_upgrade() {
             let first = throttle.limits[0];
             throttle = and(throttle, 3 * first.max_deliveries, 5 * first.window_ms);
         }
-        let mut net = network(random.pick(&[3, 4]));
+        let mut net = network();
         let mut is_subscribed = [false; 4];
-        for step in 0..150 {
-            // The meta group is the first to get the new version.
-            for it in net.groups.iter_mut().take(step / 10) {
-                it.config.cluster_version = 4;
-                it.engine.conditions().set_cluster_version(4);
-            }
+        for _ in 0..150 {
             let group = random.index(4);
             match random.below(40) {
                 0..2 => {

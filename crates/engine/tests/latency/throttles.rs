@@ -4,9 +4,10 @@ use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng;
 use tanda_model::cluster::allotment::AllotmentAsk;
 use tanda_model::cluster::call::{Ask, CallKind, Return, ReturnKind, TokenRequest};
+use tanda_model::cluster::throttle::{AllotmentRequest, GrantRequest};
 use tanda_model::{
-    AdminReply, CLUSTER_VERSION, Call, EngineConfig, GroupId, GroupReply, GroupRequest, LeaseMode,
-    Millis, QueueRequest, Request, SubId, SubRequest, ThrottleSpec,
+    AdminReply, Call, EngineConfig, GroupId, GroupReply, GroupRequest, LeaseMode, Millis,
+    QueueRequest, Request, SubId, SubRequest, ThrottleSpec,
 };
 
 use super::network::{Delivery, Network};
@@ -21,12 +22,8 @@ pub(super) const SUB: SubId = SubId {
 };
 
 /// The data groups have one queue each.
-pub(super) fn network(cluster_version: u16) -> Network {
-    let config = EngineConfig {
-        cluster_version,
-        ..EngineConfig::default()
-    };
-    let mut net = Network::new(40, &config);
+pub(super) fn network() -> Network {
+    let mut net = Network::new(40, &EngineConfig::default());
     assert_eq!(QUEUES.map(|it| net.create(it)), [1, 2, 3]);
     net
 }
@@ -74,9 +71,8 @@ fn a_throttle_reaches_nine_tenths_of_its_limit() {
         (5, 1_000, 2, 20_000),
         (2, 4_000, 1, 80_000),
     ];
-    let cases = cases.into_iter().flat_map(|it| [(3, it), (4, it)]);
-    for (version, (max, window_ms, groups, ms)) in cases {
-        let (mut net, throttle) = (network(version), per("api", max, window_ms));
+    for (max, window_ms, groups, ms) in cases {
+        let (mut net, throttle) = (network(), per("api", max, window_ms));
         let (allowed, warm_up_ms) = (max * ms / window_ms, 2_000 + 2 * window_ms);
         for group in 1..=groups {
             publish(&mut net, group, allowed + max * warm_up_ms / window_ms);
@@ -84,10 +80,7 @@ fn a_throttle_reaches_nine_tenths_of_its_limit() {
         }
         net.advance(warm_up_ms);
         let sent = measure(&mut net, ms);
-        let case = format!(
-            "{} of {allowed} in {groups} groups of v{version}",
-            sent.len()
-        );
+        let case = format!("{} of {allowed} in {groups} groups ", sent.len());
         assert!(sent.len() as u64 * 10 >= allowed * 9, "{case}");
         for group in 1..=groups {
             let own = sent.iter().filter(|it| it.group == group).count();
@@ -107,7 +100,7 @@ fn a_throttle_holds_across_failovers_and_changing_commit_times() {
             random.pick(&[1, 3, 10]),
             random.pick(&[30, 100, 700]),
         );
-        let mut net = network(3);
+        let mut net = network();
         (1..=3).for_each(|it| subscribe(&mut net, it, &throttle));
         for _ in 0..100 {
             let (group, data_group) = (random.index(4), 1 + random.index(3));
@@ -142,7 +135,7 @@ fn slow_commits_and_reads_do_not_stop_a_throttled_queue() {
         ([0; 4], 7_000),
     ] {
         for throttle in [per("api", 2, 1_000), per("api", 1, 20_000)] {
-            let mut net = network(4);
+            let mut net = network();
             for group in [1, 2] {
                 publish(&mut net, group, 200);
                 subscribe(&mut net, group, &throttle);
@@ -166,7 +159,7 @@ fn slow_commits_and_reads_do_not_stop_a_throttled_queue() {
 
 #[test]
 fn a_message_with_several_throttles_gets_all_its_tokens_despite_slow_commits() {
-    let mut net = network(4);
+    let mut net = network();
     net.extra_commit_ms = [1_200; 4];
     publish(&mut net, 1, 5);
     let throttles = ["w", "x", "y", "z"].map(|it| per(it, 10, 1_000)).into();
@@ -181,7 +174,7 @@ fn a_message_with_several_throttles_gets_all_its_tokens_despite_slow_commits() {
 #[test]
 fn a_new_grantor_counts_open_tokens_for_their_whole_term() {
     for offset_ms in (0..12_000).step_by(1_500) {
-        let mut net = network(4);
+        let mut net = network();
         let throttle = per("api", 1, 1_000);
         net.extra_commit_ms[1] = 5_000;
         for group in [1, 2] {
@@ -197,7 +190,7 @@ fn a_new_grantor_counts_open_tokens_for_their_whole_term() {
 
 #[test]
 fn a_delivery_waits_if_its_commit_is_faster_than_the_earlier_ones() {
-    let (mut net, throttle) = (network(4), per("api", 2, 400));
+    let (mut net, throttle) = (network(), per("api", 2, 400));
     net.extra_commit_ms[1] = 150;
     publish(&mut net, 1, 100);
     subscribe(&mut net, 1, &throttle);
@@ -209,9 +202,11 @@ fn a_delivery_waits_if_its_commit_is_faster_than_the_earlier_ones() {
 
 #[test]
 fn a_second_limit_ends_the_allotments_of_other_groups() {
-    let (mut net, short) = (network(3), per("api", 10, 100));
+    let (mut net, short) = (network(), per("api", 10, 100));
     publish(&mut net, 1, 400);
-    subscribe(&mut net, 1, &short);
+    [1, 3]
+        .into_iter()
+        .for_each(|it| subscribe(&mut net, it, &short));
     net.advance(2_000);
     let both = and(short, 15, 2_000);
     subscribe(&mut net, 2, &both);
@@ -223,14 +218,15 @@ fn a_second_limit_ends_the_allotments_of_other_groups() {
 
 #[test]
 fn an_idle_group_returns_its_allotment_and_stops_renewing_it() {
-    let (mut net, throttle) = (network(3), per("api", 10, 100));
+    let (mut net, throttle) = (network(), per("api", 10, 100));
     publish(&mut net, 1, 100);
-    subscribe(&mut net, 1, &throttle);
+    // The only group with a throttle would own it.
+    (1..=2).for_each(|it| subscribe(&mut net, it, &throttle));
     net.advance(5_000);
     let asks = |net: &Network| {
         let calls = net.calls.iter();
         calls
-            .filter(|(_, it)| matches!(it.0, CallKind::Allot(..)))
+            .filter(|(_, it)| matches!(it.0, CallKind::Allotments(_)))
             .count()
     };
     let before = asks(&net);
@@ -241,63 +237,53 @@ fn an_idle_group_returns_its_allotment_and_stops_renewing_it() {
 
 #[test]
 fn messages_that_wait_for_a_consumer_ask_for_tokens_once_a_second() {
-    for version in [2, 3] {
-        let mut net = network(version);
-        let messages = vec![Msg::to("a").header("site", "x"); 20];
-        let request = QueueRequest::Publish(batch(&messages));
-        net.handle(1, Request::Queue(build::reply_to(CONN, 0), request));
-        let throttles = vec![by_header(per("api", 100, 5_000), "site")];
-        let spec = build::subscribe_spec("a", Some(1), LeaseMode::Timed, throttles);
-        net.handle(1, Request::Sub(SUB, SubRequest::Subscribe(spec)));
-        net.advance(2_000);
-        let asks = |net: &Network| {
-            let calls = net.calls.iter().map(|(_, it)| &it.0);
-            calls
-                .filter(|it| matches!(it, CallKind::Tokens(it) if !it.asks.is_empty()))
-                .count()
-        };
-        let before = asks(&net);
-        net.advance(10_000);
-        assert_eq!(net.deliveries.len(), 1);
-        assert!(asks(&net) - before <= 10, "{}", asks(&net) - before);
-        // A consumer does not wait for that second.
-        for _ in 0..5 {
-            net.handle(1, Request::Sub(SUB, SubRequest::Grant(1)));
-            assert_eq!(measure(&mut net, 300).len(), 1);
-        }
+    let mut net = network();
+    let messages = vec![Msg::to("a").header("site", "x"); 20];
+    let request = QueueRequest::Publish(batch(&messages));
+    net.handle(1, Request::Queue(build::reply_to(CONN, 0), request));
+    let throttles = vec![by_header(per("api", 100, 5_000), "site")];
+    subscribe(&mut net, 2, &throttles[0]);
+    net.advance(200);
+    let spec = build::subscribe_spec("a", Some(1), LeaseMode::Timed, throttles);
+    net.handle(1, Request::Sub(SUB, SubRequest::Subscribe(spec)));
+    net.advance(2_000);
+    let asks = |net: &Network| {
+        let calls = net.calls.iter().map(|(_, it)| &it.0);
+        calls
+            .filter(|it| matches!(it, CallKind::TenantGrants(it, _) if !it.tokens.asks.is_empty()))
+            .count()
+    };
+    let before = asks(&net);
+    net.advance(10_000);
+    assert_eq!(net.deliveries.len(), 1);
+    assert!(asks(&net) - before <= 10, "{}", asks(&net) - before);
+    // A consumer does not wait for that second.
+    for _ in 0..5 {
+        net.handle(1, Request::Sub(SUB, SubRequest::Grant(1)));
+        assert_eq!(measure(&mut net, 300).len(), 1);
     }
-}
-
-#[test]
-fn cluster_version_2_has_no_allotments() {
-    let (mut net, throttle) = (network(2), per("api", 10, 100));
-    publish(&mut net, 1, 50);
-    subscribe(&mut net, 1, &throttle);
-    assert_eq!(measure(&mut net, 5_000).len(), 50);
-    assert!(
-        !net.calls
-            .iter()
-            .any(|(_, it)| matches!(it.0, CallKind::Allot(..)))
-    );
 }
 
 #[test]
 fn a_group_declares_its_throttles_again_after_a_late_request_has_replaced_them() {
-    for version in [2, 3] {
-        let mut net = network(version);
-        subscribe(&mut net, 1, &per("api", 10, 5_000));
-        publish(&mut net, 1, 1);
-        assert_eq!(measure(&mut net, 10_000).len(), 1);
-        // The group's former leader had no throttles.
-        let late = TokenRequest {
-            group: GroupId(1),
-            declared: Some(Vec::new()),
-            ..TokenRequest::default()
-        };
-        net.admin(0, GroupRequest::Call(Call(CallKind::Tokens(late))));
-        publish(&mut net, 1, 1);
-        assert_eq!(measure(&mut net, 10_000).len(), 1, "version {version}");
-    }
+    let mut net = network();
+    (1..=2).for_each(|it| subscribe(&mut net, it, &per("api", 10, 5_000)));
+    net.advance(200);
+    publish(&mut net, 1, 1);
+    assert_eq!(measure(&mut net, 10_000).len(), 1);
+    // The group's former leader had no throttles.
+    let late = TokenRequest {
+        group: GroupId(1),
+        declared: Some(Vec::new()),
+        ..TokenRequest::default()
+    };
+    let late = CallKind::of_grant_request(GrantRequest {
+        tokens: late,
+        ..GrantRequest::default()
+    });
+    net.admin(0, GroupRequest::Call(Call(late)));
+    publish(&mut net, 1, 1);
+    assert_eq!(measure(&mut net, 10_000).len(), 1);
 }
 
 #[test]
@@ -311,7 +297,7 @@ fn queues_in_different_groups_take_turns() {
     ] {
         // The queues `a`, `d` and `g` share a group.
         for names in [&["a", "b", "c"][..], &["a", "d", "g", "b"]] {
-            let mut net = network(4);
+            let mut net = network();
             assert_eq!(["d", "e", "f", "g"].map(|it| net.create(it)), [1, 2, 3, 1]);
             net.round_trip_ms = round_trip_ms;
             let throttle = per("api", max, window_ms);
@@ -349,7 +335,7 @@ fn queues_in_different_groups_take_turns() {
 #[test]
 fn an_allotment_gets_its_part_beside_a_busy_queue_of_the_meta_group() {
     for (max, window_ms) in [(4, 2_000), (40, 1_000), (10, 300)] {
-        let mut net = network(4);
+        let mut net = network();
         net.create_in_meta_group("meta");
         let throttle = per("api", max, window_ms);
         let messages = vec![Msg::to("meta"); 30 * usize::try_from(max).unwrap()];
@@ -375,7 +361,7 @@ fn an_allotment_gets_its_part_beside_a_busy_queue_of_the_meta_group() {
 /// The jobs of the rival arrive between two polls of the allotment, just as its tokens are free.
 #[test]
 fn an_allotment_without_a_token_goes_before_single_use_tokens() {
-    let mut net = network(CLUSTER_VERSION);
+    let mut net = network();
     net.round_trip_ms = 0;
     let throttle = by_header(per("api", 4, 1_000), "to");
     (1..=2).for_each(|group| subscribe(&mut net, group, &throttle));
@@ -399,7 +385,11 @@ fn an_allotment_without_a_token_goes_before_single_use_tokens() {
         held: None,
     };
     let poll = |net: &mut Network| {
-        let call = Call(CallKind::Allot(GroupId(1), vec![ask.clone()]));
+        let call = Call(CallKind::Allotments(AllotmentRequest {
+            group: GroupId(1),
+            asks: vec![(ask.clone(), 1)],
+            call_ms: 125,
+        }));
         let reply = net.admin(0, GroupRequest::Call(call));
         let AdminReply::Group(reply) = reply else {
             panic!("{reply:?}")
@@ -427,7 +417,7 @@ fn an_allotment_without_a_token_goes_before_single_use_tokens() {
 #[test]
 fn a_queue_of_the_meta_group_keeps_its_turn_for_a_whole_window() {
     for window_ms in [5_000, 60_000] {
-        let mut net = network(CLUSTER_VERSION);
+        let mut net = network();
         net.create_in_meta_group("meta");
         let throttle = per("api", 1, window_ms);
         let spec = build::subscribe_spec("meta", None, LeaseMode::Timed, vec![throttle.clone()]);

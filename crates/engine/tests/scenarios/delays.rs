@@ -112,7 +112,7 @@ fn a_busy_queue_does_not_delay_the_timers_of_another() {
 }
 
 #[test]
-fn a_declaration_counts_the_delayed_messages_once_all_nodes_can_read_that() {
+fn a_declaration_counts_the_delayed_messages() {
     let mut b = broker();
     let c = b.client();
     b.declared(c, durable("jobs"));
@@ -124,6 +124,4 @@ fn a_declaration_counts_the_delayed_messages_once_all_nodes_can_read_that() {
     assert_eq!(counts(&mut b, durable("jobs")), (3, 2));
     b.advance(1_000);
     assert_eq!(counts(&mut b, passive("jobs")), (3, 1));
-    b.h.engine.conditions().set_cluster_version(5);
-    assert_eq!(counts(&mut b, passive("jobs")), (3, 0));
 }

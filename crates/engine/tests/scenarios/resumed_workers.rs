@@ -2,8 +2,8 @@
 
 use tanda_model::manage::work::{QueueScope, SampleRunning};
 use tanda_model::{
-    Event, Feature, LeaseMode, LeaseOwner, QueueEvent, ReceivedDelivery, Request, Resumption,
-    SettleItem, SettleQueue, SettleResult, Settlement, SubId, SubRequest, SubscribeSpec,
+    Event, LeaseMode, LeaseOwner, QueueEvent, ReceivedDelivery, Request, Resumption, SettleItem,
+    SettleQueue, SettleResult, Settlement, SubId, SubRequest, SubscribeSpec,
 };
 
 use crate::harness::{build, settle_batch};
@@ -218,13 +218,9 @@ fn the_former_consumer_ends_and_an_overtaken_subscription_fails() {
 #[test]
 fn a_lease_without_an_owner_expires_and_is_settled_by_its_attempt() {
     let mut b = Broker::with(queue("jobs"));
-    let version = Feature::LeaseOwners.version();
-    b.h.engine.conditions().set_cluster_version(version - 1);
     b.send(&jobs(["a"]));
-    let former = b.resume(owner(1, 1), 1, &[]);
-    b.disconnect(former);
+    b.worker("former", "jobs", Some(1));
     b.out.clear();
-    b.h.engine.conditions().set_cluster_version(version);
     b.resume(owner(1, 2), 1, &[]);
     assert!(b.got().is_empty());
     assert_eq!(b.settle_named(owner(1, 1), 2, fail(Some(0))), NOT_LEASED);

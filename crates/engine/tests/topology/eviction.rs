@@ -79,18 +79,6 @@ fn a_declaration_at_the_limit_evicts_unused_keys() {
 }
 
 #[test]
-fn a_key_from_before_cluster_version_4_stays() {
-    let mut w = World::with(EngineConfig {
-        cluster_version: 3,
-        ..config()
-    });
-    publish(&mut w, "old");
-    w.h.engine.conditions().set_cluster_version(4);
-    publish(&mut w, "new");
-    assert_eq!(churn(&mut w, 0..60), ["old"]);
-}
-
-#[test]
 fn a_new_leader_waits_for_the_watches_of_its_predecessor() {
     let mut w = World::with(EngineConfig {
         is_replicated: true,

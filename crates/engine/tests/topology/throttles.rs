@@ -125,22 +125,6 @@ fn a_change_of_the_option_resets_no_bucket() {
 }
 
 #[test]
-fn finalizing_separates_running_consumers_and_resets_no_bucket() {
-    for keyed in [|it| it, |it| by_header(it, "absent")] {
-        let (mut w, [a, b]) = two_vhosts(EngineConfig {
-            cluster_version: 1,
-            ..EngineConfig::default()
-        });
-        assert_eq!(consume(&mut w, a, keyed(api(2))), 2);
-        assert_eq!(consume(&mut w, b, keyed(api(5))), 0);
-        w.h.engine.conditions().set_cluster_version(2);
-        assert_eq!(advance(&mut w, 0), 5 - 2);
-        assert_eq!(advance(&mut w, WINDOW_MS - 1), 0);
-        assert_eq!(advance(&mut w, 1), 2 + 5);
-    }
-}
-
-#[test]
 fn a_virtual_host_gets_buckets_although_another_has_filled_the_limit() {
     let (mut w, [a, b]) = two_vhosts(EngineConfig {
         limits: Limits {

@@ -6,7 +6,7 @@ use core::task::Poll;
 use tanda_model::manage::job_batches::NEEDED_BY_FINAL_JOB;
 use tanda_model::manage::work::ListFinalJobQueues;
 use tanda_model::{
-    AdminCall, AdminReply, AdminRequest, Event, Feature, GroupId, Outcome, Request, TopologyCode,
+    AdminCall, AdminReply, AdminRequest, Event, GroupId, Outcome, Request, TopologyCode,
     TopologyError,
 };
 
@@ -42,7 +42,7 @@ impl DeletionCheck {
             name: Some(name.clone()),
         };
         let groups = cx.forwarders.groups();
-        (Feature::FinalJobChecks.is_in(cx.cluster_version) && groups.len() > 1).then(|| {
+        (groups.len() > 1).then(|| {
             let (reply, request) = (*reply, question.into_request());
             Box::new(Self {
                 question: Request::Admin { reply, request },

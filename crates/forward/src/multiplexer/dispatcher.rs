@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::task::Poll;
 
 use tanda_model::{
-    AttachedConsumer, ConnLimits, ConnRequest, ConsumerState, Event, Feature, GroupId,
-    GroupRequest, Held, Outcome, QueueEvent, QueueKey, ReplyTo, Request, SubId, SubRequest,
-    SubscribeError, SubscriptionEnd,
+    AttachedConsumer, ConnLimits, ConnRequest, ConsumerState, Event, GroupId, GroupRequest, Held,
+    Outcome, QueueEvent, QueueKey, ReplyTo, Request, SubId, SubRequest, SubscribeError,
+    SubscriptionEnd,
 };
 
 use super::flow::ConnectionFlow;
@@ -93,9 +93,7 @@ impl Dispatcher {
             Work::Deleted(key, _) if !is_overdue && resolver.looked_up(key).is_none() => {
                 return Err(vec![key.clone()]);
             }
-            Work::Deleted(..) if Feature::LocalRouting.is_in(cx.cluster_version) && !is_overdue => {
-                self.await_routes(cx, number)
-            }
+            Work::Deleted(..) if !is_overdue => self.await_routes(cx, number),
             Work::Deleted(..)
             | Work::Unbinding(_)
             | Work::Change(_)
@@ -396,10 +394,7 @@ impl Dispatcher {
             let key = it.key.clone();
             operation.work = Work::Deleted(key.clone(), reply);
             self.on_gone(group, key.clone());
-            return match Feature::AwaitDeletion.is_in(cx.cluster_version) {
-                true => self.ask_meta(cx, number, token, GroupRequest::AwaitDeletion(key, group)),
-                false => self.pipeline.set_waiting(number, true),
-            };
+            return self.ask_meta(cx, number, token, GroupRequest::AwaitDeletion(key, group));
         }
         self.remove(number);
         self.flow.emit(cx, group, event);

@@ -32,9 +32,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::local_router::LocalRouter;
 use tanda_model::{
-    AdminReply, AdminRequest, Call, ConnId, ConnRequest, Event, ExchangeSpec, Feature, GroupId,
-    GroupReply, GroupRequest, Millis, NodeId, QueueRequest, ReplyTo, Request, Return, SettleQueue,
-    Settlement,
+    AdminReply, AdminRequest, Call, ConnId, ConnRequest, Event, ExchangeSpec, GroupId, GroupReply,
+    GroupRequest, Millis, NodeId, QueueRequest, ReplyTo, Request, Return,
 };
 
 use self::connection::MultiplexedConnection;
@@ -52,7 +51,7 @@ pub struct Multiplexer {
     forwarders: Forwarders,
     /// Without data groups, every request goes straight to the meta group.
     has_groups: bool,
-    cluster_version: u16,
+
     receipts: Receipts,
     renewal: Renewal,
     router: LocalRouter,
@@ -82,7 +81,7 @@ impl Multiplexer {
         Self {
             forwarders: Forwarders::new(incarnation),
             has_groups,
-            cluster_version: 1,
+
             receipts: Receipts::new(incarnation),
             renewal: Renewal::default(),
             router: LocalRouter::default(),
@@ -92,11 +91,6 @@ impl Multiplexer {
             returns: Vec::new(),
             received: Vec::new(),
         }
-    }
-
-    /// Sets the cluster version, which limits the requests that leaders can decode.
-    pub const fn set_cluster_version(&mut self, version: u16) {
-        self.cluster_version = version;
     }
 
     /// Sets a group's leader; `None` if there is none, or if this node may not forward.
@@ -121,9 +115,6 @@ impl Multiplexer {
     /// Accepts a request from a local connection. It is never [`Request::ScriptDone`].
     pub fn on_request(&mut self, now: Millis, mut request: Request, replica: MetaReplica<'_>) {
         self.receipts.on_request(&mut request);
-        if !Feature::Cooldowns.is_in(self.cluster_version) {
-            downgrade(&mut request, self.cluster_version);
-        }
         let Some(conn) = request.conn().filter(|_| self.has_groups) else {
             return self.forwarders.send(now, GroupId::META, request);
         };
@@ -247,7 +238,7 @@ impl Multiplexer {
             self.retries.remove(&(at, conn));
             self.with_connection((now, replica), conn, MultiplexedConnection::advance);
         }
-        if self.has_groups && Feature::GraceHandover.is_in(self.cluster_version) {
+        if self.has_groups {
             let migrating = self
                 .connections
                 .values()
@@ -366,7 +357,7 @@ impl Multiplexer {
         let cx = &mut Cx {
             now,
             conn,
-            cluster_version: self.cluster_version,
+
             replica,
             forwarders: &mut self.forwarders,
             events: &mut self.events,
@@ -396,33 +387,5 @@ impl Multiplexer {
                 .connections
                 .values()
                 .all(MultiplexedConnection::is_idle)
-    }
-}
-
-/// Rewrites settlements into forms that every leader of this cluster version can decode.
-fn downgrade(request: &mut Request, cluster_version: u16) {
-    if let Request::Queue(_, QueueRequest::Settle(batch) | QueueRequest::Transaction(_, batch)) =
-        request
-    {
-        for item in &mut batch.items {
-            if let Settlement::Postpone {
-                error, delay_ms, ..
-            } = item.settlement
-            {
-                item.settlement = Settlement::Fail {
-                    error,
-                    retry_after_ms: Some(delay_ms),
-                };
-            }
-            if Feature::ExtendedSettlements.is_in(cluster_version) {
-                continue;
-            }
-            item.queue = item.queue.name().map_or(item.queue, SettleQueue::Name);
-            if item.settlement == Settlement::RejectAndRequeue {
-                item.settlement = Settlement::Nack { requeue: true };
-            } else if let Settlement::Abandon { .. } = item.settlement {
-                item.settlement = Settlement::Reject;
-            }
-        }
     }
 }

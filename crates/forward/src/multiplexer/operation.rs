@@ -38,7 +38,7 @@ pub(super) enum Work {
     /// A consumer that must migrate to its queue's new group.
     Adopt(Box<AttachedConsumer>),
     /// The reply to a deletion, which waits until the meta group has removed the bindings. If
-    /// `AwaitDeletion` fails or the cluster version lacks it, a lookup of the queue proves that.
+    /// `AwaitDeletion` fails, a lookup of the queue proves that.
     Deleted(QueueKey, Box<AdminReply>),
     /// After that lookup, the reply waits until no node routes with those bindings.
     Unbinding(Box<AdminReply>),

@@ -150,7 +150,7 @@ impl Uploads<'_, '_> {
         // A client can repeat a refused commit at no cost, so it must not copy the blob.
         let found = (self.keys).check_put(&key, DataType::BinaryString, precondition, rights)?;
         (self.keys.space).check_capacity(self.keys.step, found.is_none())?;
-        let keeps_chunks = total >= CHUNKED_BYTES_MIN && self.keys.step.may_keep_chunks;
+        let keeps_chunks = total >= CHUNKED_BYTES_MIN;
         let copied: Vec<&[u8]> = match keeps_chunks {
             true => Vec::new(),
             false => self

@@ -1,8 +1,8 @@
 //! Keeps the meaning of keys in an export and its import.
 
 use serde_json::Value;
+use tanda_model::Defaults;
 use tanda_model::settings::{KeyValue, QueueDefinition, Setting, SettingValue, Values};
-use tanda_model::{CLUSTER_VERSION, Defaults};
 
 use super::entry::Object;
 use super::fila::FilaQueue;
@@ -42,7 +42,7 @@ fn keep_fairness_parts(entry: &mut Object, field: &str) {
     for setting in [Setting::OrderingKey, Setting::DedupKey] {
         if let Some(given) = value_in(entry, field, setting)
             && let Ok(stored) =
-                KeyValue(setting, &given).stored(&Values::default(), CLUSTER_VERSION)
+                KeyValue(setting, &given).stored(&Values::default())
             && let mut key = json::value(Some(&stored))
             // Only a key with that part ends with a mark (ADR 29).
             && let Some(last) = key.as_array_mut().and_then(|it| it.last_mut())

@@ -241,16 +241,16 @@ pub enum AdminRequest {
     Manage(Box<crate::manage::Request>),
     /// A request about groups.
     Group(Box<crate::GroupRequest>),
-    /// Create an API key that is bound to a virtual host. Since cluster version 2.
+    /// Create an API key that is bound to a virtual host.
     CreateBoundApiKey {
         /// The key.
         new: Box<NewApiKey>,
         /// The virtual host's name.
         vhost: String,
     },
-    /// Read or change a virtual host's runtime configuration. Since cluster version 2.
+    /// Read or change a virtual host's runtime configuration.
     VhostConfig(VhostId, ConfigRequest),
-    /// `CheckScripts` with a virtual host's runtime configuration. Since cluster version 2.
+    /// `CheckScripts` with a virtual host's runtime configuration.
     CheckVhostScripts {
         /// The virtual host.
         vhost: VhostId,
@@ -260,7 +260,7 @@ pub enum AdminRequest {
         on_failure: Option<String>,
     },
     /// Delete a queue, unless it or its automatic dead-letter queue has a message in any state, a
-    /// schedule or a consumer. Since cluster version 4.
+    /// schedule or a consumer.
     RemoveIdleQueue {
         /// The virtual host.
         vhost: VhostId,

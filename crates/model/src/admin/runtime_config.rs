@@ -52,7 +52,7 @@ pub enum ConfigRequest {
 }
 
 impl ConfigRequest {
-    /// The request for `fila_vhost`, in the form of cluster version 1 if there is one.
+    /// The request for `fila_vhost`.
     #[must_use]
     pub fn in_default_scope(self, fila_vhost: VhostId) -> AdminRequest {
         match self {

@@ -4,14 +4,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::settings::QueueDefinition;
 
-/// Why a queue was not changed. Release 0.1.2 knows the last two variants only as
-/// `InvalidSetting`, so they are sent as that.
+/// Why a queue was not changed. Nodes send the last two variants as `InvalidSetting`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub enum UpdateQueueError {
     /// The queue does not exist.
     NotFound,
-    /// Release 0.1.1 refuses to update a dead-letter queue.
+    /// Retired.
     ReservedName,
     /// A setting has an invalid value.
     InvalidSetting {

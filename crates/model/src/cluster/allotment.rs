@@ -1,5 +1,4 @@
-//! The call for allotments: throttle tokens that a data group may use once in every window. It
-//! needs [`crate::Feature::Allotments`].
+//! The call for allotments: throttle tokens that a data group may use once in every window.
 
 use serde::{Deserialize, Serialize};
 

@@ -87,7 +87,7 @@ pub struct AttachedWatch {
 }
 
 /// What remains of the graces in progress, in milliseconds. A planned move passes it to the next
-/// engine, which would otherwise start them again. Needs cluster version 2.
+/// engine, which would otherwise start them again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemainingGraces {
     /// The queues that wait for detached consumers.

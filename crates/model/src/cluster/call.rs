@@ -6,17 +6,15 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::allotment::{Allotment, AllotmentAsk};
+use crate::cluster::allotment::Allotment;
 use crate::cluster::copy::{CopyChunk, CopyRequest};
 use crate::cluster::throttle::{
     AllotmentRequest, GrantRequest, HistoryChunk, HistoryCursor, ThrottleId,
 };
-use crate::dead_letter::relay::{
-    LetterBatch, LetterBatchStamp, LetterOptions, Outcome, RouteVersion,
-};
+use crate::dead_letter::relay::{LetterBatch, Outcome, RouteVersion};
 use crate::{
-    ConfigChange, DeadLetterProblem, DeadLetterReason, Form, GroupId, KeyPart, MessageId, Millis,
-    ParameterKey, QueueId, RemainingGraces, Subject, ThrottleSpec, VhostId,
+    ConfigChange, DeadLetterReason, Form, GroupId, KeyPart, MessageId, Millis, ParameterKey,
+    QueueId, Subject, ThrottleSpec, VhostId,
 };
 
 /// A request from one engine to another.
@@ -26,6 +24,11 @@ pub struct Call(pub CallKind);
 /// The result of a [`Call`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Return(pub ReturnKind);
+
+/// The field of a variant that no node sends. It keeps the numbers of the later variants, and no
+/// bytes decode to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Retired {}
 
 /// The contents of a [`Call`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -37,45 +40,42 @@ pub enum CallKind {
         /// The command.
         order: Order,
     },
-    /// From the meta group: messages for the group's queues.
-    Arrive(Vec<Arrival>),
+    /// Retired.
+    Arrive(Retired),
     /// To the meta group: this queue was deleted.
     Deleted(QueueId),
+    /// Retired.
+    Relay(Retired),
+    /// Retired.
+    Tokens(Retired),
+    /// Retired.
+    Updated(Retired),
     /// To the meta group: messages that leave a queue.
-    Relay(Vec<Letter>),
-    /// To the meta group.
-    Tokens(TokenRequest),
-    /// To the meta group: the queue has these settings now. Needs cluster version 2.
-    Updated(QueueId, Box<crate::settings::QueueDefinition>),
-    /// Replaces `Relay` from cluster version 3 on.
     RelayBatch(Box<LetterBatch<Letter>>),
-    /// Replaces `Arrive` from cluster version 3 on.
+    /// From the meta group: messages for the group's queues.
     ArriveBatch(Box<LetterBatch<Arrival>>),
     /// From a target's group: has this source removed its letters at these positions?
     CheckReceipts(QueueId, Vec<u64>),
-    /// To the meta group: asks for a policy lease. Needs [`crate::Feature::PolicyLeases`].
+    /// To the meta group: asks for a policy lease.
     RenewLease {
         /// The requesting group.
         group: GroupId,
         /// The group has received a change, and is applying it to its queues.
         is_applying: bool,
     },
-    /// To the meta group: replaces `Updated` from [`crate::Feature::SettingsReports`] on.
+    /// To the meta group: queues have these settings now.
     Settings(SettingsReport),
-    /// To the meta group, from this group. Needs [`crate::Feature::Allotments`].
-    Allot(GroupId, Vec<AllotmentAsk>),
-    /// Replaces `Tokens` from [`crate::Feature::ThrottleOwners`] on.
-    Grants(Box<GrantRequest>),
-    /// Replaces `Allot` from [`crate::Feature::ThrottleOwners`] on.
+    /// Retired.
+    Allot(Retired),
+    /// Retired.
+    Grants(Retired),
+    /// To the meta group: asks for allotments.
     Allotments(AllotmentRequest),
-    /// Like `RelayBatch`, unless a letter has a route that is newer than this version. Needs
-    /// [`crate::Feature::RouteVersions`].
+    /// Like `RelayBatch`, unless a letter has a route that is newer than this version.
     RelayIfUnchanged(Box<LetterBatch<Letter>>, RouteVersion),
-    /// Replaces `Grants` from [`crate::Feature::TenantGrants`] on, and adds
-    /// [`GrantRequest::tenants`].
+    /// To the meta group: asks for tokens, with [`GrantRequest::tenants`].
     TenantGrants(Box<GrantRequest>, Vec<super::throttle::TenantCost>),
-    /// Like `TenantGrants`, and adds [`GrantRequest::mixed`]. Needs
-    /// [`crate::Feature::MixedGrants`].
+    /// Like `TenantGrants`, and adds [`GrantRequest::mixed`].
     MixedGrants(
         Box<GrantRequest>,
         Vec<super::throttle::TenantCost>,
@@ -84,14 +84,22 @@ pub enum CallKind {
 }
 
 impl CallKind {
-    /// The request of `Grants` or of one of its successors, with all that they add.
+    /// The call that asks for tokens.
+    pub fn of_grant_request(request: GrantRequest) -> Self {
+        let tenants = request.tenants();
+        let mixed = request.mixed();
+        match mixed.contains(&true) {
+            true => Self::MixedGrants(request.into(), tenants, mixed),
+            false => Self::TenantGrants(request.into(), tenants),
+        }
+    }
+
+    /// The inverse of [`Self::of_grant_request`].
     pub fn into_grant_request(self) -> Option<GrantRequest> {
         if let Self::MixedGrants(request, tenants, mixed) = self {
             Some(request.with_tenants(&tenants).with_mixed(&mixed))
         } else if let Self::TenantGrants(request, tenants) = self {
             Some(request.with_tenants(&tenants))
-        } else if let Self::Grants(request) = self {
-            Some(*request)
         } else {
             None
         }
@@ -109,11 +117,11 @@ pub struct SettingsReport {
     pub queues: Vec<(QueueId, crate::settings::QueueDefinition)>,
 }
 
-/// A command from the meta group to a data group. Retired variants keep the numbers of the others.
+/// A command from the meta group to a data group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Order {
-    /// `ShareWithConfig` as an earlier release sends it in cluster version 1.
-    Share(Box<Shared>),
+    /// Retired.
+    Share(Retired),
     /// Asks for the use of quotas, and for the ids of all queues if `with_queues`.
     Survey {
         /// The current quotas on stored bytes.
@@ -125,17 +133,10 @@ pub enum Order {
     Check(QueueId),
     /// Creates a queue from its record, unless it exists.
     Create(Bytes),
-    /// Retired: read a chunk of a frozen queue in cluster version 1.
-    Export {
-        /// The queue to read.
-        queue: QueueId,
-        /// Where the chunk begins.
-        from: ExportCursor,
-        /// The most messages that the queue may have.
-        messages_max: u64,
-    },
-    /// Retired: stored a chunk in cluster version 1.
-    Import(MoveChunk),
+    /// Retired.
+    Export(Retired),
+    /// Retired.
+    Import(Retired),
     /// Serves a frozen queue.
     Activate {
         /// The queue to serve.
@@ -145,8 +146,8 @@ pub enum Order {
     },
     /// Deletes a queue if it is frozen or a partial copy.
     Drop(QueueId),
-    /// Retired: passed on the graces of [`ReturnKind::ExportedWithGraces`].
-    KeepGraces(RemainingGraces),
+    /// Retired.
+    KeepGraces(Retired),
     /// Replaces the group's copy of the catalog.
     ShareWithConfig(Box<Shared>, SharedConfig),
     /// Reads a chunk of a moving queue.
@@ -155,10 +156,9 @@ pub enum Order {
     StoreCopy(Box<CopyChunk>),
     /// Stops tracking the changes of a queue whose move has failed.
     EndCopy(QueueId),
-    /// Updates a copy of the catalog. Needs [`crate::Feature::CatalogChanges`].
+    /// Updates a copy of the catalog.
     ShareChanges(Box<CatalogChanges>),
-    /// Ends the ownership of a throttle, and reads a chunk of its history. Needs
-    /// [`crate::Feature::ThrottleOwners`].
+    /// Ends the ownership of a throttle, and reads a chunk of its history.
     RecallThrottle(ThrottleId, HistoryCursor),
 }
 
@@ -177,21 +177,21 @@ pub enum ReturnKind {
     Fenced(u64),
     /// The result of [`Order::Survey`].
     Surveyed(Survey),
-    /// Retired: the result of [`Order::Export`].
-    Exported(MoveChunk),
-    /// One for each letter or arrival.
-    Relayed(Vec<Fate>),
-    /// One for each ask. The flag says that the grantor lacks the group's declarations.
-    Granted(Vec<Grant>, bool),
-    /// Retired: the last such result for a queue that waits for detached consumers.
-    ExportedWithGraces(MoveChunk, RemainingGraces),
+    /// Retired.
+    Exported(Retired),
+    /// Retired.
+    Relayed(Retired),
+    /// Retired.
+    Granted(Retired),
+    /// Retired.
+    ExportedWithGraces(Retired),
     /// The result of [`Order::ReadCopy`].
     Copied(Box<CopyChunk>),
     /// The source of a copy cannot read a page or a content.
     Unreadable,
     /// A survey, and the publishes that each quota on stored bytes has refused since the last one.
     SurveyedWithRefusals(Survey, Vec<(Subject, u64)>),
-    /// One for each item of a stamped batch.
+    /// One for each letter or arrival.
     Outcomes(Vec<Outcome>),
     /// One for each position of [`CallKind::CheckReceipts`].
     LettersGone(Vec<bool>),
@@ -201,12 +201,12 @@ pub enum ReturnKind {
     SourceDeleted(Vec<GroupId>),
     /// Whether [`CallKind::RenewLease`] was granted.
     Lease(bool),
-    /// One for each ask of [`CallKind::Allot`].
+    /// One for each ask of [`CallKind::Allotments`].
     Allotted(Vec<Allotment>),
     /// [`CallKind::RelayIfUnchanged`] has stored nothing, and the routes have this version now.
     RoutesChanged(RouteVersion),
-    /// Like `Granted`, for [`CallKind::Grants`]. The group owns a throttle once it has the last
-    /// chunk of its history.
+    /// One grant for each ask, whether the grantor lacks the group's declarations, and chunks of
+    /// histories. The group owns a throttle once it has the last chunk.
     Delegated(Vec<Grant>, bool, Vec<(ThrottleId, HistoryChunk)>),
     /// The result of [`Order::RecallThrottle`].
     Recalled(HistoryChunk),
@@ -219,8 +219,8 @@ pub struct Shared {
     pub vhosts: Vec<(VhostId, String)>,
     /// Policies and the metadata of virtual hosts.
     pub parameters: Vec<(ParameterKey, Bytes)>,
-    /// In [`Order::Share`], the entries of the runtime configuration that have changed.
-    pub config: Vec<(String, String)>,
+    /// Empty.
+    pub retired: Vec<Retired>,
     /// The quotas on stored bytes.
     pub limits: Vec<ByteLimit>,
     /// The throttles that other groups declare, each with its [`ThrottleSpec::signature`].
@@ -271,28 +271,6 @@ pub struct Survey {
     pub queues: Option<Vec<(QueueId, bool)>>,
     /// Higher than the id of any queue that the group has had.
     pub next_id: u32,
-}
-
-/// A position in a frozen queue.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ExportCursor {
-    /// 0 is the queue, 1 its dead-letter queue, and 2 the deduplication keys.
-    pub section: u8,
-    /// The position within the section.
-    pub slot: u32,
-}
-
-/// Some records of a frozen queue. The first chunk begins with the queue's own record.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct MoveChunk {
-    /// The queue that moves.
-    pub queue: QueueId,
-    /// The encoded records.
-    pub records: Vec<Bytes>,
-    /// The time of the engine that read the chunk.
-    pub read_at: Millis,
-    /// Where the next chunk begins; `None` in the last.
-    pub next: Option<ExportCursor>,
 }
 
 /// A message that leaves its queue.
@@ -367,17 +345,6 @@ pub struct Arrival {
     pub is_redrive: bool,
 }
 
-/// What became of a letter, before cluster version 3.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Fate {
-    /// Every target queue has the message.
-    Stored,
-    /// At least one queue did not get the message.
-    Failed(DeadLetterProblem),
-    /// The letter must be sent again.
-    Unknown,
-}
-
 /// A data group's exchange with the grantor of throttle tokens.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct TokenRequest {
@@ -421,17 +388,16 @@ pub enum Grant {
         /// The time after which to ask again.
         ms: u64,
     },
-    /// Tokens that exceed a limit, so only one job may use them. Needs [`crate::Feature::Costs`].
+    /// Tokens that exceed a limit, so only one job may use them.
     AboveLimit {
         /// As for `Tokens`.
         id: u64,
         /// The job's cost.
         count: u32,
     },
-    /// The job costs more than this limit, and other tenants use the bucket. Needs
-    /// [`crate::Feature::TenantGrants`].
+    /// The job costs more than this limit, and other tenants use the bucket.
     Busy(crate::ThrottleLimit),
-    /// The meta group has no memory for another bucket. Needs [`crate::Feature::TenantGrants`].
+    /// The meta group has no memory for another bucket.
     OutOfBuckets,
 }
 
@@ -441,25 +407,12 @@ const ENTRY_BYTES: usize = 128;
 impl CallKind {
     /// The call that sends letters to the meta group.
     pub fn relay(batch: LetterBatch<Letter>) -> Self {
-        match batch.stamp {
-            Some(_) => Self::RelayBatch(Box::new(batch)),
-            None => Self::Relay(batch.items),
-        }
-    }
-
-    /// The call that sends routed letters to a data group.
-    pub fn arrive(batch: LetterBatch<Arrival>) -> Self {
-        match batch.stamp {
-            Some(_) => Self::ArriveBatch(Box::new(batch)),
-            None => Self::Arrive(batch.items),
-        }
+        Self::RelayBatch(Box::new(batch))
     }
 
     /// The letters that this call sends to the meta group.
     pub fn letters(&self) -> &[Letter] {
-        if let Self::Relay(letters) = self {
-            letters
-        } else if let Self::RelayBatch(batch) | Self::RelayIfUnchanged(batch, _) = self {
+        if let Self::RelayBatch(batch) | Self::RelayIfUnchanged(batch, _) = self {
             &batch.items
         } else {
             &[]
@@ -468,24 +421,13 @@ impl CallKind {
 }
 
 impl ReturnKind {
-    /// The answer to a batch with this stamp.
-    pub fn of_outcomes(stamp: Option<LetterBatchStamp>, outcomes: Vec<Outcome>) -> Self {
-        match stamp {
-            Some(_) => Self::Outcomes(outcomes),
-            None => Self::Relayed(outcomes.iter().map(Outcome::to_fate).collect()),
-        }
-    }
-
-    /// The outcome of each letter that was sent, if the result has one.
-    pub fn outcomes(result: Option<Self>, sent: &[LetterOptions]) -> Vec<Option<Outcome>> {
-        let of_fate =
-            |(fate, sent): (Fate, &LetterOptions)| Outcome::of_fate(fate, sent.waits_for_room);
+    /// The outcome of each of the `sent` letters, if the result has one.
+    pub fn outcomes(result: Option<Self>, sent: usize) -> Vec<Option<Outcome>> {
         let mut outcomes = match result {
             Some(Self::Outcomes(all)) => all.into_iter().map(Some).collect(),
-            Some(Self::Relayed(all)) => all.into_iter().zip(sent).map(of_fate).collect(),
             _ => Vec::new(),
         };
-        outcomes.resize(sent.len(), None);
+        outcomes.resize(sent, None);
         outcomes
     }
 }
@@ -496,44 +438,49 @@ impl Call {
         let of = |it: &Message| ENTRY_BYTES + it.content.len();
         match &self.0 {
             CallKind::Order { order, .. } => match order {
-                Order::Share(it) => it.weight_bytes(),
                 Order::ShareWithConfig(it, config) => {
                     it.weight_bytes() + config_bytes(&config.changes)
                 }
                 Order::ShareChanges(it) => it.weight_bytes(),
-                Order::Import(chunk) => chunk.bytes(),
+
                 Order::StoreCopy(chunk) => chunk.bytes(),
-                Order::KeepGraces(it) => it.weight_bytes(),
+
                 Order::Create(record) => record.len(),
                 Order::Survey { limits, .. } => limits.len() * ENTRY_BYTES,
                 Order::Check(_)
-                | Order::Export { .. }
+                | Order::Share(_)
+                | Order::Export(_)
+                | Order::Import(_)
+                | Order::KeepGraces(_)
                 | Order::Activate { .. }
                 | Order::ReadCopy(_)
                 | Order::EndCopy(_)
                 | Order::RecallThrottle(..)
                 | Order::Drop(_) => 0,
             },
-            CallKind::Arrive(all) => all.iter().map(|it| of(&it.message)).sum(),
-            CallKind::Relay(all) => all.iter().map(|it| of(&it.message)).sum(),
             CallKind::ArriveBatch(all) => all.items.iter().map(|it| of(&it.message)).sum(),
             CallKind::RelayBatch(all) | CallKind::RelayIfUnchanged(all, _) => {
                 all.items.iter().map(|it| of(&it.message)).sum()
             }
             CallKind::CheckReceipts(_, positions) => size_of_val(positions.as_slice()),
-            CallKind::Tokens(it) => it.asks.len() * ENTRY_BYTES,
-            CallKind::Grants(it)
-            | CallKind::TenantGrants(it, _)
-            | CallKind::MixedGrants(it, ..) => it.tokens.asks.len() * ENTRY_BYTES,
+            CallKind::TenantGrants(it, _) | CallKind::MixedGrants(it, ..) => {
+                it.tokens.asks.len() * ENTRY_BYTES
+            }
             CallKind::Allotments(it) => it.asks.len() * ENTRY_BYTES,
-            CallKind::Allot(_, asks) => asks.len() * ENTRY_BYTES,
-            CallKind::Deleted(_) | CallKind::RenewLease { .. } => 0,
+
+            CallKind::Deleted(_)
+            | CallKind::RenewLease { .. }
+            | CallKind::Arrive(_)
+            | CallKind::Relay(_)
+            | CallKind::Tokens(_)
+            | CallKind::Updated(_)
+            | CallKind::Allot(_)
+            | CallKind::Grants(_) => 0,
             CallKind::Settings(it) => it
                 .queues
                 .iter()
                 .map(|(_, queue)| queue.memory_bytes())
                 .sum(),
-            CallKind::Updated(_, definition) => definition.memory_bytes(),
         }
     }
 
@@ -583,8 +530,8 @@ impl Return {
 impl Shared {
     fn weight_bytes(&self) -> usize {
         let parameters = self.parameters.iter().map(|(_, value)| value.len());
-        let config = self.config.iter().map(|(_, value)| value.len());
-        let values = parameters.chain(config).map(|len| len + ENTRY_BYTES);
+
+        let values = parameters.map(|len| len + ENTRY_BYTES);
         self.vhosts.len() * ENTRY_BYTES + values.sum::<usize>()
     }
 }
@@ -601,11 +548,4 @@ impl CatalogChanges {
 fn config_bytes(changes: &[ConfigChange]) -> usize {
     let bytes = |it: &ConfigChange| it.key.len() + it.value.as_ref().map_or(0, String::len);
     changes.iter().map(|it| bytes(it) + ENTRY_BYTES).sum()
-}
-
-impl MoveChunk {
-    /// The total size of the records.
-    pub fn bytes(&self) -> usize {
-        self.records.iter().map(Bytes::len).sum()
-    }
 }

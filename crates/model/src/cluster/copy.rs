@@ -1,4 +1,4 @@
-//! The calls that copy a queue while its group serves it. They need cluster version 2.
+//! The calls that copy a queue while its group serves it.
 
 use std::sync::Arc;
 

@@ -145,25 +145,22 @@ pub enum GroupRequest {
     /// The result of this engine's call; `None` if the outcome is unknown.
     Return(Option<Return>),
     /// These consumers are connected, but their node does not know where their queues are. A group
-    /// that serves one of the queues renews its consumer's grace. Needs cluster version 2.
+    /// that serves one of the queues renews its consumer's grace.
     RenewGraces(Vec<crate::AttachedConsumer>),
     /// From the engine's own node after a handover. It has no reply.
     ResumeGraces(crate::RemainingGraces),
-    /// Adds the publishes that a node has routed to the meta leader's statistics. Needs cluster
-    /// version 2.
+    /// Adds the publishes that a node has routed to the meta leader's statistics.
     CountRouted(Vec<(ExchangeId, RoutedTraffic)>),
-    /// The meta leader answers once every node routes with its present bindings. Needs cluster
-    /// version 2.
+    /// The meta leader answers once every node routes with its present bindings.
     AwaitRoutes,
-    /// Asks the meta group how far its moves are. Needs cluster version 2.
+    /// Asks the meta group how far its moves are.
     MoveProgress,
     /// This group has deleted the queue. The meta leader answers once it has removed the queue's
-    /// bindings, and no node routes with them. Needs cluster version 3.
+    /// bindings, and no node routes with them.
     AwaitDeletion(QueueKey, GroupId),
     /// Every leader holds its events for clients, for the backup with this ID and a limited time.
-    /// Needs cluster version 4.
     PauseEvents(u128),
-    /// Ends that pause. Needs cluster version 4.
+    /// Ends that pause.
     ResumeEvents(u128),
 }
 

@@ -328,7 +328,7 @@ pub enum ClusterChangeError {
     Retiring,
 }
 
-/// The text of [`ClusterChangeError::Retiring`]. Release 0.1.2 recognizes it by nothing else.
+/// The text of [`ClusterChangeError::Retiring`].  Another node recognizes it by nothing else.
 pub const RETIRING: &str = "the node's replicas are still being copied to other nodes; \
     it is removed once that has finished";
 

@@ -1,4 +1,4 @@
-//! The calls about throttles that need [`crate::Feature::ThrottleOwners`].
+//! The calls about the tokens and the owners of throttles.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::call::Fate;
 use crate::{DeadLetterProblem, Millis, QueueId};
 
 /// Letters of one source queue, or their arrivals in one group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LetterBatch<T> {
-    /// `None` before [`crate::Feature::Receipts`], when only `items` is sent.
-    pub stamp: Option<LetterBatchStamp>,
+    /// Always true: the encoding between nodes has an optional stamp.
+    has_stamp: bool,
+    /// Lets a target refuse a batch that a later one has overtaken.
+    pub stamp: LetterBatchStamp,
     /// What earlier letters of the source wait for. These letters must not overtake them.
     pub blocked: BTreeSet<Obstacle>,
     /// The letters or arrivals.
@@ -22,21 +23,13 @@ pub struct LetterBatch<T> {
 
 impl<T> LetterBatch<T> {
     /// An empty batch.
-    pub const fn new(stamp: Option<LetterBatchStamp>, blocked: BTreeSet<Obstacle>) -> Self {
+    pub const fn new(stamp: LetterBatchStamp, blocked: BTreeSet<Obstacle>) -> Self {
         Self {
+            has_stamp: true,
             stamp,
             blocked,
             items: Vec::new(),
             options: Vec::new(),
-        }
-    }
-
-    /// The batch of a call from before [`crate::Feature::Receipts`].
-    pub fn unstamped(items: Vec<T>) -> Self {
-        Self {
-            options: vec![LetterOptions::default(); items.len()],
-            items,
-            ..Self::new(None, BTreeSet::new())
         }
     }
 
@@ -93,7 +86,7 @@ pub enum Obstacle {
 
 impl Obstacle {
     /// A full target, for the letters that return to it. They may pass the others, but not each
-    /// other. Earlier releases take this for a fairness key.
+    /// other.
     pub const fn returns_to(queue: QueueId) -> Self {
         Self::Key(queue, 0)
     }
@@ -165,27 +158,5 @@ impl Outcome {
     /// Whether the letter waits for space, or for a target that did not answer.
     pub fn waits_for_storage(&self) -> bool {
         (self.waits.iter()).any(|it| it.problem == DeadLetterProblem::Storage)
-    }
-
-    /// The answer to an unstamped batch.
-    pub fn to_fate(&self) -> Fate {
-        if self.waits_for_storage() {
-            return Fate::Unknown;
-        }
-        let problem = self.waits.first().map(|it| it.problem).or(self.failure);
-        problem.map_or(Fate::Stored, Fate::Failed)
-    }
-
-    /// Reads the answer to an unstamped batch; `None` if it says nothing.
-    pub fn of_fate(fate: Fate, waits_for_room: bool) -> Option<Self> {
-        Some(match fate {
-            Fate::Unknown => return None,
-            Fate::Failed(problem) if waits_for_room => Self::waiting(Obstacle::Other, problem),
-            Fate::Failed(problem) => Self::failed(problem),
-            Fate::Stored => Self {
-                is_stored: true,
-                ..Self::default()
-            },
-        })
     }
 }

@@ -72,15 +72,15 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// The error shares a field with the reason, so that cluster version 1 can decode every filter.
+    /// The error shares a field with the reason in the encoding between nodes.
     pub const ERROR_SEPARATOR: char = '\0';
 
     /// A pseudo-header that selects dead letters, but not those that have returned to a queue as
     /// live messages. Its value is the queue that they left, or empty for any. It keeps the
-    /// encoding of a filter unchanged, and needs [`crate::Feature::OriginFilter`].
+    /// encoding of a filter unchanged.
     pub const ORIGIN: &str = ":origin";
 
-    /// Also requires the [`error_pattern`] of `error`. Needs [`crate::Feature::MessageRequests`].
+    /// Also requires the [`error_pattern`] of `error`.
     #[must_use]
     pub fn with_error(self, error: &str) -> Self {
         let reason = self.reason_and_error().0.unwrap_or_default();
@@ -260,11 +260,9 @@ pub enum Skip {
     Unclassified,
     /// The destination's `on_enqueue` script failed on the message.
     ScriptFailed,
-    /// The message failed in a job batch that has been cancelled. This and the next need
-    /// [`crate::Feature::BlockedBatches`].
+    /// The message failed in a job batch that has been cancelled.
     CancelledBatch,
-    /// The message has moved, unlike the others, but perhaps not back into its job batch. A field
-    /// for this count would change the reply for earlier releases.
+    /// The message has moved, unlike the others, but perhaps not back into its job batch.
     OutsideBatch,
 }
 

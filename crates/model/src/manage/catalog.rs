@@ -1,5 +1,4 @@
-//! Lists that span virtual hosts, one bounded slice per request. These requests need
-//! [`crate::Feature::CatalogSlices`].
+//! Lists that span virtual hosts, one bounded slice per request.
 
 use std::sync::Arc;
 

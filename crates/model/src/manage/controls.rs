@@ -1,5 +1,5 @@
-//! Pauses a queue or one fairness key, and overrides a key's limit and weight. These requests need
-//! [`crate::Feature::QueueControls`], and state times relative to the reply.
+//! Pauses a queue or one fairness key, and overrides a key's limit and weight. These requests
+//! state times relative to the reply.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,4 @@
-//! Stores messages that come from another broker (ADR 23) or from a backup (ADR 40). These requests
-//! need [`crate::Feature::MessageRequests`].
+//! Stores messages that come from another broker (ADR 23) or from a backup (ADR 40).
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -28,7 +27,7 @@ family! { Import:
         content_bytes: u64,
     } -> ImportOutcome;
     /// Like [`ImportMessages`], for the messages of a backup that the queue and its dead-letter
-    /// queue lack. Needs [`crate::Feature::QueueRestore`].
+    /// queue lack.
     RestoreMessages {
         /// The virtual host.
         vhost: VhostId,
@@ -42,7 +41,6 @@ family! { Import:
         dry_run: bool,
     } -> Result<RestoreOutcome, RestoreError>;
     /// Returns those of a restore's messages that a queue or its automatic dead-letter queue has.
-    /// Needs [`crate::Feature::QueueRestore`].
     FindMessages {
         /// The virtual host.
         vhost: VhostId,
@@ -53,8 +51,7 @@ family! { Import:
         /// Looks for the dead letters that these messages have become, which have new IDs.
         as_dead_letters: bool,
     } -> Result<Vec<MessageId>, BrowseError>;
-    /// Looks up the deduplication keys of a restore's messages. Needs
-    /// [`crate::Feature::KnownJobs`].
+    /// Looks up the deduplication keys of a restore's messages.
     FindKnownJobs {
         /// The virtual host.
         vhost: VhostId,

@@ -1,6 +1,5 @@
-//! Closes, cancels and lists the job batches of a queue
-//! ([ADR 45](../../../../docs/development/adr/0045-job-batches.md)). These requests need
-//! [`crate::Feature::JobBatches`].
+//! Closes, cancels and lists the job batches of a queue ([ADR
+//! 45](../../../../docs/development/adr/0045-job-batches.md)).
 
 use std::sync::Arc;
 
@@ -76,14 +75,12 @@ family! { JobBatches:
         /// The queue's name.
         queue: String,
     } -> Result<Box<JobBatchSummary>, JobBatchError>;
-    /// Like [`CancelJobBatch`], and the batch becomes [`JobBatchState::Blocked`]. Needs
-    /// [`crate::Feature::BlockedBatches`].
+    /// Like [`CancelJobBatch`], and the batch becomes [`JobBatchState::Blocked`].
     BlockJobBatch {
         /// The batch.
         batch: JobBatchRef,
     } -> Result<JobBatchUpdate, JobBatchError>;
-    /// Asks the queue of a final job why it could never store that job. Needs
-    /// [`crate::Feature::FinalJobChecks`].
+    /// Asks the queue of a final job why it could never store that job.
     CheckFinalJob {
         /// The batch.
         batch: JobBatchRef,
@@ -256,7 +253,7 @@ pub enum JobBatchError {
     NotFound,
     /// The batch is unknown, and the queue has no `batch-header`.
     NoJobBatchHeader,
-    /// The cluster version has no batches.
+    /// Retired.
     NeedsFinalize,
     /// The batch has finished and no final job waits, so there is nothing to cancel.
     Finished,
@@ -267,8 +264,7 @@ pub enum JobBatchError {
     /// The request can succeed later, as when memory or disk space is short; with the text for the
     /// client.
     NoRoom(String),
-    /// The batch has another final job, or has finished without one. Needs
-    /// [`crate::Feature::FinalJobChecks`].
+    /// The batch has another final job, or has finished without one.
     OtherFinalJob,
 }
 

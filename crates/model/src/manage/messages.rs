@@ -1,5 +1,4 @@
-//! Shows, cancels and releases single messages, and removes those that match a filter. These
-//! requests need [`crate::Feature::MessageRequests`].
+//! Shows, cancels and releases single messages, and removes those that match a filter.
 
 use core::ops::Range;
 use std::sync::Arc;
@@ -38,30 +37,27 @@ family! {
         /// Only counts.
         dry_run: bool,
     } -> Result<RemovalProgress, BrowseError>;
-    /// Also forgets the deduplication keys of the removed messages. Needs
-    /// [`crate::Feature::KeyRemoval`].
+    /// Also forgets the deduplication keys of the removed messages.
     ForgettingStep {
         /// The removal.
         step: RemovalStep,
     } -> Result<RemovalProgress, BrowseError>;
     /// Purges a queue, forgets the deduplication keys of the purged messages, and returns their
-    /// number. Needs [`crate::Feature::KeyRemoval`].
+    /// number.
     ForgettingPurge {
         /// The virtual host.
         vhost: VhostId,
         /// The queue's name.
         name: String,
     } -> Result<u64, PurgeQueueError>;
-    /// Also removes leased messages, and ends their leases. Needs
-    /// [`crate::Feature::ForcedRemoval`].
+    /// Also removes leased messages, and ends their leases.
     ForcedStep {
         /// The removal.
         step: RemovalStep,
         /// Also forgets the deduplication keys of the removed messages.
         forgets_keys: bool,
     } -> Result<RemovalProgress, BrowseError>;
-    /// Reads how the message of a remembered key left. An ID finds nothing. Needs
-    /// [`crate::Feature::KeyOutcomes`].
+    /// Reads how the message of a remembered key left. An ID finds nothing.
     ShowOutcome {
         /// The virtual host.
         vhost: VhostId,
@@ -71,7 +67,7 @@ family! {
         selector: Selector,
     } -> Option<KeyOutcome>;
     /// Forgets the history of a fairness key, and the deduplication keys of its messages that have
-    /// left. Needs [`crate::Feature::KeyOutcomes`].
+    /// left.
     ForgetTenant {
         /// The virtual host.
         vhost: VhostId,
@@ -91,7 +87,7 @@ pub enum Selector {
     Id(MessageId),
     /// The key with which it was published.
     IdempotencyKey(String),
-    /// For a queue whose `dedup-key` has both keys. Needs [`crate::Feature::KeyRemoval`].
+    /// For a queue whose `dedup-key` has both keys.
     Keys {
         /// The message's fairness key.
         fairness_key: String,
@@ -116,7 +112,7 @@ pub enum Action {
     /// Ends the message's delay or backoff.
     Release,
     /// Like `Cancel`, and forgets the deduplication key. If a key selects the message, this also
-    /// succeeds after the message has left. Needs [`crate::Feature::KeyRemoval`].
+    /// succeeds after the message has left.
     CancelAndForget {
         /// Also ends a lease.
         force: bool,
@@ -162,7 +158,7 @@ pub struct KeyOutcome {
 }
 
 impl KeyOutcome {
-    /// `None` if the message left before [`crate::Feature::KeyOutcomes`].
+    /// `None` if the message left before format version 7.
     #[must_use]
     pub fn reason(&self) -> Option<DepartureReason> {
         self.reason_code.map(DepartureReason::from_code)
@@ -176,8 +172,7 @@ pub struct Forgotten {
     pub histories: u64,
     /// The tenant's deduplication keys.
     pub keys: u64,
-    /// Keys of any tenant that stay, because their messages left before
-    /// [`crate::Feature::KeyOutcomes`].
+    /// Keys of any tenant that stay, because their messages left before format version 7.
     pub unattributed_keys: u64,
     /// The tenant's finished and cancelled job batches.
     pub job_batches: u64,
@@ -248,7 +243,7 @@ pub enum EventKind {
     Released,
     /// A cancellation or a removal took it out of the queue.
     Cancelled,
-    /// A consumer asked for a delay that uses no attempt. Needs [`crate::Feature::Cooldowns`].
+    /// A consumer asked for a delay that uses no attempt.
     Postponed,
     /// A later message of its ordering group took its place, by `debounce`.
     Replaced,

@@ -44,47 +44,43 @@ family! { Monitor:
         top: usize,
     } -> Vec<Served>;
     /// Like [`SampleQueues`], for the meta group's entries of the queues that data groups hold.
-    /// Only their settings are meaningful. Needs cluster version 2.
+    /// Only their settings are meaningful.
     SampleDirectory {
         /// `None` selects every virtual host.
         vhost: Option<VhostId>,
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<QueueSample>>;
-    /// Like [`SampleQueues`], for the queues with a pause or held messages. Needs cluster
-    /// version 2.
+    /// Like [`SampleQueues`], for the queues with a pause or held messages.
     SampleControls {
         /// `None` selects every virtual host.
         vhost: Option<VhostId>,
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<ControlSample>>;
-    /// Like [`SampleQueues`], for the queues that would lose messages if connections closed. Needs
-    /// cluster version 2.
+    /// Like [`SampleQueues`], for the queues that would lose messages if connections closed.
     SampleTemporary {
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<TemporaryQueue>>;
-    /// Reads the ledger of one queue, if it exists. Needs [`crate::Feature::Ledger`].
+    /// Reads the ledger of one queue, if it exists.
     ReadLedger {
         /// Its virtual host.
         vhost: VhostId,
         /// Its name.
         name: String,
     } -> Option<QueueLedger>;
-    /// Like [`SampleQueues`], for the ledgers that are not empty. Needs [`crate::Feature::Ledger`].
+    /// Like [`SampleQueues`], for the ledgers that are not empty.
     SampleLedgers {
         /// `None` selects every virtual host.
         vhost: Option<VhostId>,
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<LedgerSample>>;
-    /// Reads the broker's counts since its start, which include deleted queues. Needs
-    /// [`crate::Feature::Ledger`].
+    /// Reads the broker's counts since its start, which include deleted queues.
     ReadLedgerTotals {} -> Ledger;
     /// Like [`SampleQueues`], for the samples that have changed since a revision. A queue with
-    /// messages also counts as changed with its settings and pauses. Needs
-    /// [`crate::Feature::SampleChanges`].
+    /// messages also counts as changed with its settings and pauses.
     SampleChanges {
         /// 0, or the `next` of the previous slice.
         from: u32,
@@ -375,8 +371,7 @@ pub struct QueueSample {
     pub has_served_keys: bool,
     /// `None` stands for [`Readings::ZERO`].
     pub readings: Option<Box<Readings>>,
-    /// `None` stands for [`Outcomes::NONE`]. Needs [`crate::Feature::WorkStats`]; in a cluster,
-    /// only [`SampleChanges`] has them.
+    /// `None` stands for [`Outcomes::NONE`]. In a cluster, only [`SampleChanges`] has them.
     #[serde(skip)]
     pub outcomes: Option<Box<Outcomes>>,
 }

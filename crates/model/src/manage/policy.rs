@@ -71,7 +71,7 @@ family! { Policy:
     } -> Vec<(ParameterKey, String)>;
 
     /// Creates or replaces policies of one virtual host: all or none, also across a crash. The
-    /// reply says whether one is new, and is sent once they apply. Needs cluster version 2.
+    /// reply says whether one is new, and is sent once they apply.
     SetPolicies {
         /// The virtual host.
         vhost: VhostId,
@@ -79,14 +79,14 @@ family! { Policy:
         entries: Vec<PolicyEntry>,
     } -> Result<bool, TopologyError>;
 
-    /// Lists the policies of both kinds, each kind by name. Needs cluster version 2.
+    /// Lists the policies of both kinds, each kind by name.
     ListPolicyEntries {
         /// The virtual host.
         vhost: VhostId,
     } -> Vec<PolicyEntry>;
 
     /// Sets an override, or deletes it if it has no limits. The reply has the bucket's previous
-    /// override, and is sent once every group has the change. Needs cluster version 4.
+    /// override, and is sent once every group has the change.
     SetThrottleOverride {
         /// The virtual host.
         vhost: VhostId,
@@ -94,7 +94,7 @@ family! { Policy:
         entry: ThrottleOverride,
     } -> Result<Vec<crate::ThrottleLimit>, TopologyError>;
 
-    /// Lists overrides, in no particular order. Needs cluster version 4.
+    /// Lists overrides, in no particular order.
     ListThrottleOverrides {
         /// `None` selects all virtual hosts.
         vhost: Option<VhostId>,

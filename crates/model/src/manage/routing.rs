@@ -37,7 +37,7 @@ family! { Routing:
         /// One message.
         batch: PublishBatch,
     } -> Result<RouteTrace, PublishError>;
-    /// Names the exchanges that pub/sub has created implicitly. Since cluster version 4.
+    /// Names the exchanges that pub/sub has created implicitly.
     ListImplicitExchanges {
         /// The virtual host.
         vhost: VhostId,

@@ -1,5 +1,4 @@
-//! Sets, lists and controls the schedules of a queue. These requests need
-//! [`crate::Feature::Schedules`].
+//! Sets, lists and controls the schedules of a queue.
 
 use serde::{Deserialize, Serialize};
 
@@ -133,7 +132,7 @@ pub enum ScheduleError {
     QueueNotFound,
     /// The queue has no schedule of this name.
     NotFound,
-    /// The cluster version has no schedules.
+    /// Retired.
     NeedsFinalize,
     /// The queue has [`crate::schedule::SCHEDULES_MAX`] schedules.
     TooMany,

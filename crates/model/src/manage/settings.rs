@@ -1,5 +1,4 @@
-//! Creates, changes and describes queues by the names of their settings. These requests need
-//! [`crate::Feature::AllSettings`].
+//! Creates, changes and describes queues by the names of their settings.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,8 +18,7 @@ family! { Settings:
         /// The queue's name.
         name: String,
     } -> Result<Box<SettingsReport>, QueueNotFound>;
-    /// Names the user or API key that created a queue, if any. Needs
-    /// [`crate::Feature::QueueCreator`].
+    /// Names the user or API key that created a queue, if any.
     ShowCreator {
         /// The virtual host.
         vhost: VhostId,
@@ -42,8 +40,7 @@ pub struct DefineQueue {
     pub creator: Option<Subject>,
 }
 
-/// Creates a queue and changes its settings in one record, unless the name is taken. Needs
-/// [`crate::Feature::QueueImport`].
+/// Creates a queue and changes its settings in one record, unless the name is taken.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ImportQueue {
     /// What creates the queue.
@@ -125,7 +122,7 @@ pub struct SettingsReport {
     pub definition: QueueDefinition,
     /// The queue's policies, and the settings whose change is pending.
     pub policy: AppliedPolicy,
-    /// The settings that the cluster version has, in the order of [`Setting::ALL`].
+    /// All settings, in the order of [`Setting::ALL`].
     pub effective: Vec<(Setting, Option<SettingValue>, Source)>,
 }
 

@@ -14,7 +14,7 @@ family! { Throttles:
     } -> Vec<ThrottleSummary>;
 
     /// For each bucket that has an override, reads the limits in effect and the amounts in their
-    /// windows. Other buckets get an empty map. Needs cluster version 4.
+    /// windows. Other buckets get an empty map.
     ReadOverriddenBuckets {
         /// The qualified name.
         throttle: String,

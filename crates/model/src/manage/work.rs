@@ -1,5 +1,4 @@
-//! A queue's demand, jobs, cooldowns and counts of schedules. These requests need
-//! [`crate::Feature::WorkStats`].
+//! A queue's demand, jobs, cooldowns and counts of schedules.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -48,13 +47,12 @@ family! { Work:
         /// The queue's name.
         name: String,
     } -> Result<Box<JobReport>, QueueNotFound>;
-    /// Like [`super::monitor::SampleQueues`], for the queues that have [`TimingFaults`]. Needs
-    /// [`crate::Feature::TimingFaults`].
+    /// Like [`super::monitor::SampleQueues`], for the queues that have [`TimingFaults`].
     SampleTimingFaults {
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<TimingFaults>>;
-    /// Reports what the fairness keys of one queue could use. Needs [`crate::Feature::DueShares`].
+    /// Reports what the fairness keys of one queue could use.
     ShowShares {
         /// The virtual host.
         vhost: VhostId,
@@ -64,7 +62,7 @@ family! { Work:
         from: u32,
     } -> Result<Box<ShareReport>, QueueNotFound>;
     /// Like [`super::monitor::SampleQueues`], for one fairness key in the queues that are not
-    /// exclusive. Needs [`crate::Feature::TenantReports`].
+    /// exclusive.
     SampleTenant {
         /// The virtual host.
         vhost: VhostId,
@@ -76,38 +74,37 @@ family! { Work:
         idempotency_key: Option<String>,
     } -> Slice<Vec<TenantSample>>;
     /// Like [`super::monitor::SampleQueues`], for the queues that have an idle job batch or a
-    /// blocked final job. Needs [`crate::Feature::JobBatches`].
+    /// blocked final job.
     SampleJobBatches {
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<JobBatchSummary>>;
-    /// Like [`super::monitor::SampleQueues`], for the queues that have [`ThrottleFaults`]. Needs
-    /// [`crate::Feature::ThrottleFaults`].
+    /// Like [`super::monitor::SampleQueues`], for the queues that have [`ThrottleFaults`].
     SampleThrottleFaults {
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<ThrottleFaults>>;
     /// Like [`super::monitor::SampleQueues`], for the bytes of each virtual host that has a
-    /// restriction or can create nothing more. Needs [`crate::Feature::VhostMemory`].
+    /// restriction or can create nothing more.
     SampleVhostMemory {
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<(VhostId, StateKind, u64)>>;
     /// Like [`super::monitor::SampleQueues`], for the queues that are too large to move by
-    /// themselves. Needs [`crate::Feature::LargeQueues`].
+    /// themselves.
     SampleLargeQueues {
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<(VhostId, Arc<str>)>>;
     /// Lists the queues that a planned or waiting final job comes from or goes to. All groups
-    /// answer. Needs [`crate::Feature::FinalJobChecks`].
+    /// answer.
     ListFinalJobQueues {
         /// The virtual host.
         vhost: VhostId,
         /// Selects one queue.
         name: Option<String>,
     } -> BTreeSet<String>;
-    /// Reports the times of one queue. This and the next four need [`crate::Feature::JobTimes`].
+    /// Reports the times of one queue.
     ShowTimes {
         /// The virtual host.
         vhost: VhostId,
@@ -148,7 +145,7 @@ family! { Work:
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<LateAcks>>;
-    /// Reports the starvation of one queue. This and the next need [`crate::Feature::Starvation`].
+    /// Reports the starvation of one queue.
     ShowStarvation {
         /// The virtual host.
         vhost: VhostId,
@@ -161,7 +158,7 @@ family! { Work:
         from: u32,
     } -> Slice<Vec<(VhostId, Arc<str>, Starvation)>>;
     /// Like [`super::monitor::SampleQueues`], for the milliseconds since each queue's leader has
-    /// last reset any counts. This and the next need [`crate::Feature::TenantSearches`].
+    /// last reset any counts.
     SampleResets {
         /// 0, or the `next` of the previous slice.
         from: u32,
@@ -181,7 +178,7 @@ family! { Work:
         /// The names to try, besides the types that a queue has counted.
         names: Vec<String>,
     } -> Slice<Vec<Vec<NamedJob>>>;
-    /// Reports one queue's failures. This and the next need [`crate::Feature::FailureFindings`].
+    /// Reports one queue's failures.
     ShowFailures {
         /// The virtual host.
         vhost: VhostId,

@@ -69,15 +69,14 @@ pub enum SettleQueue {
         deliveries: u32,
     },
     /// Like `Name`, from a connection that has received the message. Its cluster node says so,
-    /// because the delivery may have come from another leader. Needs cluster version 2.
+    /// because the delivery may have come from another leader.
     Received {
         /// The queue.
         name: Span,
         /// The connection's last delivery of the message; see [`Self::delivery`].
         delivery: u32,
     },
-    /// Like `Name`, but only for the delivery that the client names. Needs
-    /// [`crate::Feature::LeaseOwners`].
+    /// Like `Name`, but only for the delivery that the client names.
     Owned {
         /// The queue.
         name: Span,
@@ -199,15 +198,14 @@ pub enum Settlement {
     },
     /// Already rejected by the session; kept so that results stay in request order.
     Refused(SettleError),
-    /// AMQP's `basic.reject` with requeue: a `Nack` that delayed retry treats as a failure. Needs
-    /// cluster version 2.
+    /// AMQP's `basic.reject` with requeue: a `Nack` that delayed retry treats as a failure.
     RejectAndRequeue,
-    /// Like `Reject`, with the consumer's error. Needs cluster version 2.
+    /// Like `Reject`, with the consumer's error.
     Abandon {
         /// The error text.
         error: Span,
     },
-    /// The message waits, and its delivery does not count. Needs [`crate::Feature::Cooldowns`].
+    /// The message waits, and its delivery does not count.
     Postpone {
         /// The consumer's reason.
         error: Span,
@@ -240,7 +238,6 @@ pub enum SettleError {
     },
     /// The connection's lease has ended, and another connection holds the message. To a client it
     /// means `MessageNotFound`. In a transaction, it is any lost lease, and nothing was committed.
-    /// Needs cluster version 2.
     Superseded,
 }
 

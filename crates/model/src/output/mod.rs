@@ -186,7 +186,7 @@ pub struct DeliveryBatch {
     pub chunks: Vec<Bytes>,
 }
 
-/// What `x-delivery-count` counts. Release 0.1.1 reads the first two variants as a `bool`.
+/// What `x-delivery-count` counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DeliveryCount {
     /// Consumers do not receive the header.
@@ -194,7 +194,7 @@ pub enum DeliveryCount {
     Off,
     /// All earlier deliveries.
     Requeues,
-    /// The failed deliveries. Needs cluster version 2.
+    /// The failed deliveries.
     Failures,
 }
 

@@ -5,7 +5,7 @@ use tanda_wire::amqp::table::Entry;
 use tanda_wire::amqp::{Table, Value};
 
 use crate::PolicyKind;
-use crate::settings::{KeyTable, Reach, Setting, SettingValue, ValueType, Values};
+use crate::settings::{KeyTable, Reach, Setting, ValueType, Values};
 use crate::topology::args::{self, quoted};
 
 const DEFINITION_BYTES_MAX: usize = 16 << 10;
@@ -117,19 +117,6 @@ impl Definition {
             .copied()
             .filter(|it| UNUSED_KEYS.contains(it))
             .collect()
-    }
-
-    /// Whether release 0.1.1 can read the definition.
-    pub(crate) fn is_legacy(&self) -> bool {
-        use Setting::{
-            MaxPriority, RetryBackoff, RetryInitial, RetryMax, SingleActiveConsumer, Throttles,
-        };
-        self.values.iter().all(|(setting, value)| {
-            matches!(setting, Throttles | RetryBackoff | RetryInitial | RetryMax)
-                || setting.spec().is_legacy_argument
-                    && !matches!(setting, MaxPriority | SingleActiveConsumer)
-                    && !matches!(value, SettingValue::List(_))
-        })
     }
 
     fn entries(&self) -> impl Iterator<Item = Entry<'_>> {

@@ -60,13 +60,6 @@ impl Policy {
         definition.map(|it| it.unused_keys()).unwrap_or_default()
     }
 
-    /// Whether a cluster needs [`crate::Feature::AllSettings`] to store the policy.
-    #[must_use]
-    pub fn needs_settings_version(&self) -> bool {
-        let definition = Definition::parse(&self.definition, PolicyKind::Regular);
-        self.apply_to == ApplyTo::FilaQueues || definition.is_ok_and(|it| !it.is_legacy())
-    }
-
     /// Whether the definition has one of these keys.
     #[must_use]
     pub fn has_any(&self, keys: &[&str]) -> bool {

@@ -58,14 +58,10 @@ impl DeclareQueue {
     /// The declaration of a new queue, with its keys as [`KeyTable::stored`].
     ///
     /// # Errors
-    /// A key is invalid, or some nodes cannot read it.
-    pub fn with_stored_keys(
-        &self,
-        text: &QueueText<'_>,
-        cluster_version: u16,
-    ) -> Result<Self, TopologyError> {
+    /// A key is invalid.
+    pub fn with_stored_keys(&self, text: &QueueText<'_>) -> Result<Self, TopologyError> {
         let args = with_released_names(&self.args, text)?;
-        let args = KeyTable::Arguments(&args).stored(&Values::default(), cluster_version);
+        let args = KeyTable::Arguments(&args).stored(&Values::default());
         let args = args.map_err(|it| {
             refused(format!(
                 "invalid args for {text}: {}",

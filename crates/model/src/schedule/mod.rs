@@ -60,7 +60,7 @@ pub enum Rule {
     },
     /// The multiples of this many milliseconds since the Unix epoch.
     Every(u64),
-    /// Like `Cron`, but both day fields must match. Needs [`crate::Feature::CronBothDays`].
+    /// Like `Cron`, but both day fields must match.
     CronBothDays {
         /// Five fields.
         pattern: String,
@@ -76,14 +76,6 @@ impl Rule {
         match Pattern::new(&pattern).is_some_and(Pattern::needs_both_days) {
             true => Self::CronBothDays { pattern, time_zone },
             false => Self::Cron { pattern, time_zone },
-        }
-    }
-
-    /// Gives the pattern its meaning in cluster version 3. A refusal would stop the applications
-    /// that set their schedules at every start.
-    pub fn downgrade(&mut self) {
-        if let Self::CronBothDays { pattern, time_zone } = self.clone() {
-            *self = Self::Cron { pattern, time_zone };
         }
     }
 
@@ -108,13 +100,12 @@ impl Rule {
         all.chain(self.downgrade_warning()).collect()
     }
 
-    /// The warning of a pattern that still has its meaning of cluster version 3.
+    /// The warning of a pattern that was stored before format version 7.
     #[must_use]
     pub fn downgrade_warning(&self) -> Option<String> {
         Some(format!(
             "the schedule runs when either day field matches, as in release 0.1.3; both must match \
-             once it is set again, in a cluster after `tanda cluster finalize`; to keep its times, \
-             write {:?}",
+             once it is set again; to keep its times, write {:?}",
             self.equivalent_pattern()?
         ))
     }
@@ -277,6 +268,6 @@ pub enum MissCause {
     Refused = 2,
     /// The clock was set back by more than [`CLOCK_STEP_MS_MAX`].
     ClockReset = 3,
-    /// The queue knew the message's deduplication key. Needs [`crate::Feature::DuplicateMisses`].
+    /// The queue knew the message's deduplication key.
     Duplicate = 4,
 }

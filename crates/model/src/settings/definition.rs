@@ -8,7 +8,7 @@ use super::{
     Changes, DefaultValue, KeyTable, KeyValue, QueueSettings, Resolver, Setting, SettingError,
     SettingValue, Values, conflicts,
 };
-use crate::{Defaults, Feature, KeyPart, MissingOrderingKey, Ordering, QueueKind};
+use crate::{Defaults, KeyPart, MissingOrderingKey, Ordering, QueueKind};
 
 /// Replaced values that a queue remembers: the first half of them, and the latest.
 const REPLACED_MAX: usize = 64;
@@ -67,7 +67,7 @@ pub struct QueueDefinition {
     pub is_paired: bool,
     /// The queue is such a dead-letter queue.
     pub is_dead_letter_queue: bool,
-    /// The record has the layout of format version 4, which every node can read.
+    /// The record has the layout of format version 4.
     pub is_legacy: bool,
     /// The scripts are from release 0.1.1, whose only runtime configuration is that of
     /// `fila.vhost`.
@@ -89,7 +89,7 @@ pub struct QueueDefinition {
 
 impl QueueDefinition {
     /// Why an automatic dead-letter queue refuses a setting of its source. The wording is part of
-    /// the protocol between nodes, because release 0.1.2 recognizes this refusal by nothing else.
+    /// the protocol between nodes, which recognize this refusal by nothing else.
     pub const SOURCE_ONLY: &str = "does not apply to an automatic dead-letter queue; set it on the \
                                    source queue, or give that another 'dead-letter-queue'";
 
@@ -244,8 +244,7 @@ impl QueueDefinition {
             setting.spec().value_type.key_syntax()?;
             Some(it.to_key()?.iter().map(KeyPart::exact).collect())
         };
-        let as_new =
-            KeyValue(setting, value).stored(&Values::default(), Feature::KeySyntax.version());
+        let as_new = KeyValue(setting, value).stored(&Values::default());
         let keys = [exact(value), as_new.ok().as_ref().and_then(exact)];
         let all = self.values.iter().chain(self.replaced.iter());
         all.filter(|(own, _)| *own == setting).any(|(_, own)| {

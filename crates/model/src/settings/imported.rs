@@ -23,12 +23,11 @@ impl ImportedSettings {
     /// The settings that `queue` and its dead-letter queue do not have, as requests hold them.
     ///
     /// # Errors
-    /// A key is invalid, some nodes cannot read a value, or the dead-letter queue is missing.
+    /// A key is invalid, or the dead-letter queue is missing.
     pub fn missing_in(
         &self,
         queue: &QueueDefinition,
         is_new: bool,
-        cluster_version: u16,
     ) -> Result<[Changes; 2], SettingError> {
         if !queue.is_paired && !self.dead_letters.0.is_empty() {
             return Err(SettingError {
@@ -39,7 +38,7 @@ impl ImportedSettings {
         let defaults = Defaults::default();
         let missing = |wanted: &Changes, own: &Values| {
             // In a new queue, an argument of the same text does not decide the meaning.
-            let wanted = wanted.stored(&own.filtered(|_| !is_new), cluster_version)?;
+            let wanted = wanted.stored(&own.filtered(|_| !is_new))?;
             let differs = |(setting, value): &&(Setting, Option<SettingValue>)| {
                 if setting.spec().is_fixed {
                     *value != Resolver::new(queue, None, &defaults).get(*setting)

@@ -10,10 +10,7 @@ use super::fairness_mark::FairnessMark;
 use super::key_text::{KeyText, Reading};
 use super::{Setting, SettingError, SettingValue, ValueType, Values};
 use crate::keys::syntax::KeySyntax;
-use crate::{Feature, KeyKind, KeyPart};
-
-const NEEDS_KEY_SYNTAX: &str =
-    "needs cluster version 3; upgrade every node and run `tanda cluster finalize`";
+use crate::{KeyKind, KeyPart};
 
 /// The value of a setting that may hold keys. Conversions leave other values unchanged.
 #[derive(Clone, Copy, Debug)]
@@ -32,27 +29,18 @@ impl<'a> KeyValue<'a> {
     /// The value to store in place of the one in `current`. An unchanged text keeps its meaning.
     ///
     /// # Errors
-    /// A key is invalid, or some nodes cannot read the value.
-    pub fn stored(
-        self,
-        current: &Values,
-        cluster_version: u16,
-    ) -> Result<SettingValue, SettingError> {
+    /// A key is invalid.
+    pub fn stored(self, current: &Values) -> Result<SettingValue, SettingError> {
         let Self(setting, given) = self;
-        let stored = self.with_stored_texts(current, cluster_version)?;
+        let stored = self.with_stored_texts(current)?;
         if !KeyValue(setting, &stored).ignores_tenant_header() {
             return Ok(stored);
         }
-        let is_supported = Feature::TenantKeys.is_in(cluster_version);
+
         let is_unchanged = current.get(setting).and_then(SettingValue::to_key) == stored.to_key();
         match FairnessMark::split(given).1 {
-            Some(FairnessMark::Tenant) if !is_supported => {
-                let rest = "with this key needs cluster version 4; upgrade every node and run \
-                            `tanda cluster finalize`";
-                Err(SettingError::new(setting, rest))
-            }
             Some(FairnessMark::Publisher) => Ok(stored),
-            None if is_unchanged || !is_supported => Ok(stored),
+            None if is_unchanged => Ok(stored),
             Some(FairnessMark::Tenant) | None => Ok(FairnessMark::Tenant.append_to(&stored)),
         }
     }
@@ -69,18 +57,13 @@ impl<'a> KeyValue<'a> {
                 .any(KeyPart::ignores_tenant_header)
     }
 
-    fn with_stored_texts(
-        self,
-        current: &Values,
-        cluster_version: u16,
-    ) -> Result<SettingValue, SettingError> {
-        let (setting, has_syntax) = (self.0, Feature::KeySyntax.is_in(cluster_version));
-        setting.check_version(Some(self.1), cluster_version)?;
+    fn with_stored_texts(self, current: &Values) -> Result<SettingValue, SettingError> {
+        let setting = self.0;
         let old = current.get(setting).map(|it| KeyValue(setting, it).texts());
         let old = old.unwrap_or_default();
         let mut is_new_form = false;
         let stored = self.convert(|it| {
-            let is_name = !has_syntax || it.is_plain_name() || old.contains(&it);
+            let is_name = it.is_plain_name() || old.contains(&it);
             match it.key.reading {
                 Reading::Header => Reading::Implicit,
                 Reading::Implicit if is_name => Reading::Implicit,
@@ -94,12 +77,6 @@ impl<'a> KeyValue<'a> {
         is_new_form |= value_type == ValueType::Header && matches!(stored, SettingValue::List(_));
         if !is_new_form {
             return Ok(stored);
-        }
-        if !has_syntax {
-            return Err(SettingError::new(
-                setting,
-                format!("with this key {NEEDS_KEY_SYNTAX}"),
-            ));
         }
         let texts = KeyValue(setting, &stored).texts();
         if let Some(it) = texts.iter().find(|it| it.key.parts(it.syntax).is_none()) {
@@ -225,8 +202,8 @@ impl KeyTable<'_> {
     ///
     /// # Errors
     /// As for that function.
-    pub fn stored(self, current: &Values, cluster_version: u16) -> Result<Bytes, SettingError> {
-        self.convert(|it| it.stored(current, cluster_version))
+    pub fn stored(self, current: &Values) -> Result<Bytes, SettingError> {
+        self.convert(|it| it.stored(current))
     }
 
     /// Applies [`KeyValue::written`].

@@ -1,5 +1,5 @@
 //! Converts from and to [`QueueConfig`], the form of settings in Fila's requests and in the records
-//! and packets of release 0.1.1.
+//! of format versions 1 to 4.
 
 use super::{
     Changes, DeadLetterTarget, DefaultValue, QueueDefinition, QueueSettings, QueueType, Setting,
@@ -95,22 +95,6 @@ impl QueueDefinition {
             ..Self::default()
         };
         Ok(queue.with_config(config))
-    }
-
-    /// The same queue in a form that release 0.1.1 can store; `None` if there is none.
-    pub fn to_legacy(&self, defaults: &Defaults) -> Option<Self> {
-        let behaviour = |it: &Self| {
-            let ordering = super::Resolver::new(it, None, defaults).ordering();
-            let lifetime = (it.durable, it.exclusive, it.auto_delete, it.is_paired);
-            (
-                it.resolve(defaults),
-                ordering,
-                lifetime,
-                it.dead_letter_values.clone(),
-            )
-        };
-        let legacy = Self::of_stored(&self.to_config(&self.resolve(defaults))).ok()?;
-        (behaviour(&legacy) == behaviour(self)).then_some(legacy)
     }
 
     /// Those of the settings `it` that a [`QueueConfig`] can hold.

@@ -29,7 +29,3 @@ pub use resolver::{PolicyValues, Resolver, Source};
 pub use table::{DefaultValue, Precedence, Reach, Setting, Spec, TENANT_HEADER};
 pub use value::{SettingValue, ValueType};
 pub use values::{Changes, SettingError, Values};
-
-/// Why a cluster at an older version refuses a setting.
-pub const NEEDS_FINALIZE: &str =
-    "needs cluster version 2; upgrade every node and run `tanda cluster finalize`";

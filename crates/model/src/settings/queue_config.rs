@@ -1,5 +1,5 @@
-//! Queue settings as Fila's requests and the packets of release 0.1.1 hold them. The engine uses
-//! [`crate::settings`].
+//! Queue settings as Fila's requests and the records of format versions 1 to 4 hold them. The engine
+//! uses [`crate::settings`].
 
 use std::sync::Arc;
 
@@ -49,8 +49,7 @@ pub struct QueueSpec {
 }
 
 impl QueueSpec {
-    /// Lets the part `fairness-key` see a header that an update or a policy names. Needs
-    /// [`crate::Feature::TenantKeys`].
+    /// Lets the part `fairness-key` see a header that an update or a policy names.
     pub fn use_tenant_keys(&mut self) {
         if let Ordering::Key { key, .. } = &mut self.ordering {
             key.iter_mut().for_each(KeyPart::use_tenant);
@@ -125,7 +124,7 @@ pub struct QueueChanges {
     pub park_dead_letter_after: Option<u32>,
 }
 
-/// The settings that release 0.1.1 knows, with defaults filled in.
+/// The settings of format version 4, with defaults filled in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueConfig {
     /// Lease duration.

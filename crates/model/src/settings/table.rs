@@ -37,10 +37,8 @@ pub struct Spec {
     pub is_source_only: bool,
     /// An automatic dead-letter queue takes its default from its source queue.
     pub is_inherited: bool,
-    /// Release 0.1.1 reads the argument, so its queue records can hold the setting.
+    /// A queue record of format version 4 can hold the setting as an argument.
     pub is_legacy_argument: bool,
-    /// The first cluster version whose nodes all know the setting's name.
-    pub since: u16,
 }
 
 /// The value of a setting that neither the queue nor a policy sets.
@@ -113,7 +111,6 @@ const PLAIN: Spec = Spec {
     is_source_only: false,
     is_inherited: false,
     is_legacy_argument: false,
-    since: 1,
 };
 const SOURCE_ONLY: Spec = Spec {
     is_source_only: true,
@@ -250,10 +247,10 @@ settings! {
         PriorityHeader = "priority-header", Header, PLAIN;
         /// With `queue`, a higher priority goes first whatever its tenant. With `key`, the
         /// tenants take turns, and priorities order only each tenant's own jobs.
-        PriorityScope = "priority-scope", Choice(&["queue", "key"]), PLAIN, since: 3,
+        PriorityScope = "priority-scope", Choice(&["queue", "key"]), PLAIN,
             defaults: [Word("queue"); 3];
         /// The header with the time before which a job is not delivered.
-        DueHeader = "due-header", Header, PLAIN, since: 3;
+        DueHeader = "due-header", Header, PLAIN;
         /// Only one consumer at a time receives jobs.
         SingleActiveConsumer = "single-active-consumer", Flag, SOURCE_ONLY,
             defaults: [Is(false); 3], is_legacy_argument: true;
@@ -262,11 +259,11 @@ settings! {
             defaults: [Derived("true, except in a delay queue"); 3];
         /// The queue needs attention once a due job has waited this long, and not for shorter
         /// waits.
-        MaxWait = "max-wait", duration(1), PLAIN, since: 3;
+        MaxWait = "max-wait", duration(1), PLAIN;
         /// The header with a job's type. The queue then counts and times each type.
-        TypeHeader = "type-header", Header, PLAIN, since: 5, is_inherited: true;
+        TypeHeader = "type-header", Header, PLAIN, is_inherited: true;
         /// The queue needs no attention when jobs expire, overflow or are rejected.
-        ExpectDrops = "expect-drops", Flag, PLAIN, since: 3, defaults: [Is(false); 3];
+        ExpectDrops = "expect-drops", Flag, PLAIN, defaults: [Is(false); 3];
         /// How long a Fila or Amaquet consumer may hold a job without extending its lease.
         VisibilityTimeout = "visibility-timeout", duration(1), INHERITED,
             defaults: [Broker("queue.visibility_timeout"); 3];
@@ -288,7 +285,7 @@ settings! {
         Throttles = "throttles", Throttles, PLAIN, precedence: Precedence::Both;
         /// The header with a job's cost, for `fairness: cost` and throttles with `counts=cost`.
         /// A cost is a number from 0, and is rounded up. A missing or invalid cost is 1.
-        CostHeader = "cost-header", Header, PLAIN, since: 4;
+        CostHeader = "cost-header", Header, PLAIN;
     }
     "Durability" {
         /// A `committed` queue syncs each lease to disk before it delivers. A `fast` queue does not
@@ -327,7 +324,7 @@ settings! {
             defaults: [Unset, Unset, Broker("queue.backoff_max")];
         /// The percentage by which each retry delay varies, so that jobs that failed together
         /// are retried apart.
-        RetryJitter = "retry-jitter", integer(0, 100), PLAIN, since: 3, is_inherited: true,
+        RetryJitter = "retry-jitter", integer(0, 100), PLAIN, is_inherited: true,
             defaults: [Number(0); 3];
         /// Whether a job that an AMQP or FireMQ consumer requeues waits for the retry delay.
         /// Otherwise it is ready at once.
@@ -345,13 +342,13 @@ settings! {
         DelayedRetryMax = "delayed-retry-max", duration(1), LIMIT, reach: Reach::Quorum;
         /// A tenant gets no deliveries for a while (it cools down) after this many failures
         /// in a row. This needs `max-attempts` or `delivery-limit`.
-        CooldownAfter = "cooldown-after", integer(1, COUNT_MAX), PLAIN, since: 3;
+        CooldownAfter = "cooldown-after", integer(1, COUNT_MAX), PLAIN;
         /// The length of a tenant's first cooldown. The queue then tries one job, and doubles the
         /// cooldown if that fails.
-        CooldownInitial = "cooldown-initial", duration(1), PLAIN, since: 3,
+        CooldownInitial = "cooldown-initial", duration(1), PLAIN,
             defaults: [Derived("5 s, or a shorter `cooldown-max`"); 3];
         /// The longest cooldown that follows from failures.
-        CooldownMax = "cooldown-max", duration(1), PLAIN, since: 3,
+        CooldownMax = "cooldown-max", duration(1), PLAIN,
             defaults: [Derived("5 min, or a longer `cooldown-initial`"); 3];
         /// Which events the broker remembers of recent jobs: their `failures`, `all` events, or
         /// none (`off`).
@@ -395,10 +392,10 @@ settings! {
         MissingOrderingKey = "missing-ordering-key", Choice(&["reject", "unordered"]), SOURCE_ONLY,
             defaults: [Word("unordered"), Word("unordered"), Word("reject")];
         /// A new job waits this long, and replaces the waiting jobs of its ordering group.
-        Debounce = "debounce", duration(0), SOURCE_ONLY, since: 3;
+        Debounce = "debounce", duration(0), SOURCE_ONLY;
         /// The longest time by which new jobs can put off a debounced job, counted from the
         /// first job that was replaced.
-        DebounceMax = "debounce-max", duration(0), SOURCE_ONLY, since: 3,
+        DebounceMax = "debounce-max", duration(0), SOURCE_ONLY,
             defaults: [Derived("ten times `debounce`"); 3];
         /// This key identifies duplicates, instead of the publisher's idempotency key.
         DedupKey = "dedup-key", ValueType::Key { is_dedup: true }, SOURCE_ONLY;
@@ -407,14 +404,14 @@ settings! {
             defaults: [Broker("queue.dedup_window"); 3], is_legacy_argument: true;
         /// Whether the queue keeps dropping duplicates of a job while that job is in the
         /// automatic dead-letter queue.
-        DedupDeadLetters = "dedup-dead-letters", Flag, SOURCE_ONLY, since: 3,
+        DedupDeadLetters = "dedup-dead-letters", Flag, SOURCE_ONLY,
             defaults: [Is(true); 3];
     }
     "Job batches" {
         /// The header with the name of a job's batch.
-        BatchHeader = "batch-header", Header, SOURCE_ONLY, since: 4;
+        BatchHeader = "batch-header", Header, SOURCE_ONLY;
         /// How long the queue remembers a job batch after its last job has left.
-        BatchRetention = "batch-retention", duration(1), SOURCE_ONLY, since: 4,
+        BatchRetention = "batch-retention", duration(1), SOURCE_ONLY,
             defaults: [Number(86_400_000); 3];
     }
     "Scripts" {

@@ -218,7 +218,7 @@ impl SettingValue {
         };
         let parts = items.iter().map(|item| {
             let text = core::str::from_utf8(item.ok()?.value.as_long_string()?).ok()?;
-            // Release 0.1.2 reads only this spelling.
+            // A stored key has only this spelling.
             KeyPart::parse(text).filter(|it| it.to_string() == text)
         });
         parts.collect()

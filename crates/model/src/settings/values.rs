@@ -6,8 +6,7 @@ use serde::{Deserialize, Serialize};
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use super::{KeyValue, Setting, SettingValue};
-use crate::Feature;
-use crate::throttle::args::has_counts;
+
 use crate::topology::args::quoted;
 
 /// Settings with their values.
@@ -78,15 +77,6 @@ impl Values {
         )
     }
 
-    /// Checks that every node can read the values.
-    ///
-    /// # Errors
-    /// The cluster version lacks a setting or a value.
-    pub fn check_version(&self, cluster_version: u16) -> Result<(), SettingError> {
-        self.iter()
-            .try_for_each(|(setting, value)| setting.check_version(Some(value), cluster_version))
-    }
-
     /// Without scripts, which the queue's hooks count.
     pub(super) fn memory_bytes(&self) -> usize {
         let values = self.iter().filter(|(setting, _)| !setting.is_script());
@@ -125,10 +115,9 @@ impl Changes {
     ///
     /// # Errors
     /// As for that function.
-    pub fn stored(&self, current: &Values, cluster_version: u16) -> Result<Self, SettingError> {
+    pub fn stored(&self, current: &Values) -> Result<Self, SettingError> {
         let all = self.0.iter().map(|(setting, value)| {
-            setting.check_version(None, cluster_version)?;
-            let stored = |it| KeyValue(*setting, it).stored(current, cluster_version);
+            let stored = |it| KeyValue(*setting, it).stored(current);
             Ok((*setting, value.as_ref().map(stored).transpose()?))
         });
         all.collect::<Result<_, _>>().map(Self)
@@ -170,30 +159,6 @@ impl Setting {
             )
         };
         self.spec().value_type.parse(value).map_err(invalid)
-    }
-
-    pub(super) fn check_version(
-        self,
-        value: Option<&SettingValue>,
-        cluster_version: u16,
-    ) -> Result<(), SettingError> {
-        let costs = Feature::Costs.version();
-        let (since, value) = match (self, value.and_then(SettingValue::as_text)) {
-            (Self::Overflow, Some("drop-largest")) => (3, "with the value drop-largest "),
-            (Self::Fairness, Some("cost")) => (costs, "with the value cost "),
-            (Self::Throttles, _) if value.is_some_and(|it| has_counts(it.to_amqp())) => {
-                (costs, "with the field counts ")
-            }
-            _ => (self.spec().since, ""),
-        };
-        if since <= cluster_version {
-            return Ok(());
-        }
-        let rest = format!(
-            "{value}needs cluster version {since}; upgrade every node and run `tanda cluster \
-             finalize`"
-        );
-        Err(SettingError::new(self, rest))
     }
 }
 

@@ -77,14 +77,6 @@ pub(crate) fn check_throttle_fields(value: &Value<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether a throttle has the field `counts`, which earlier releases refuse with any value.
-pub(crate) fn has_counts(value: Value<'_>) -> bool {
-    let tables = tables(value).unwrap_or_default();
-    tables
-        .iter()
-        .any(|it| matches!(it.find(b"counts"), Ok(Some(_))))
-}
-
 fn spec(table: Table<'_>) -> Result<ThrottleSpec, ThrottleArgumentError> {
     let name = text(table.find(b"name")?).ok_or(Invalid("each throttle needs a name"))?;
     let missing = match text(table.find(b"when_key_missing")?).as_deref() {

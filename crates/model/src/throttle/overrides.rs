@@ -23,7 +23,7 @@ pub struct ThrottleOverride {
     /// Empty in a request that restores the declared limits.
     pub limits: Vec<ThrottleLimit>,
     /// The unit of the limits. The broker sets a missing one once the throttle is declared with a
-    /// single unit. Needs [`crate::Feature::ThrottleUnits`].
+    /// single unit.
     pub counts: Option<ThrottleUnit>,
 }
 

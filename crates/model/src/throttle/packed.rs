@@ -1,5 +1,5 @@
 //! Encodes throttles between nodes. Packets are positional, so `counts` shares the field of
-//! `missing`, whose first two values earlier releases read. In an override, it follows the name.
+//! `missing`. In an override, it follows the name.
 
 use serde::{Deserialize, Serialize};
 

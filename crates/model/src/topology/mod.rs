@@ -125,9 +125,8 @@ pub struct DeclaredQueue {
     pub name: String,
     /// Number of pending messages.
     pub messages: u64,
-    /// The part of `messages` that waits for a due time; 0 without
-    /// [`crate::Feature::DelayedCounts`]. The released encoding lacks it, so a gateway sends it
-    /// beside the reply.
+    /// The part of `messages` that waits for a due time. The encoding between nodes lacks it, so a
+    /// gateway sends it beside the reply.
     #[serde(skip)]
     pub delayed: u64,
     /// Number of consumers.

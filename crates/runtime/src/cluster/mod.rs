@@ -7,5 +7,6 @@ pub mod link;
 pub mod rebuild;
 pub mod rpc;
 pub mod secrets;
+pub mod upgrade;
 
 pub use self::{changes::log_changes, cluster_file::ClusterFile};

@@ -310,6 +310,14 @@ pub(crate) fn mark_cluster_version(path: &Path, version: u16) -> io::Result<()> 
     file.sync_all()
 }
 
+/// The cluster version of [`mark_cluster_version`]; `None` if the identity is unreadable.
+pub(crate) fn marked_cluster_version(path: &Path) -> Option<u16> {
+    let text = fs::read_to_string(path.join(IDENTITY)).ok()?;
+    (1..)
+        .zip(HEADERS)
+        .find_map(|(version, header)| (text.lines().next()? == header).then_some(version))
+}
+
 fn identity_text(log_id: u128) -> String {
     format!("{HEADER}\nlog {log_id:032x}\n")
 }

@@ -2,7 +2,7 @@
 
 use tanda_model::manage::policy::{SetThrottleOverride, ThrottleOverride};
 use tanda_model::settings::{KeyValue, Setting, SettingValue, Values};
-use tanda_model::{CLUSTER_VERSION, ThrottleLimit, ThrottleUnit, VhostId};
+use tanda_model::{ThrottleLimit, ThrottleUnit, VhostId};
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use crate::failure::Check;
@@ -38,7 +38,7 @@ impl Throttle {
         let value = SettingValue::from_amqp(&SettingValue::List(items.into()).to_amqp())?;
         // Requests hold a key in this form, which fixes the meaning of its parts.
         KeyValue(Setting::Throttles, &value)
-            .stored(&Values::default(), CLUSTER_VERSION)
+            .stored(&Values::default())
             .ok()
     }
 

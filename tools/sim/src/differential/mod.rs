@@ -8,7 +8,7 @@ mod compare;
 mod ledger;
 mod message;
 mod observation;
-mod old_version;
+
 mod races;
 mod script;
 #[doc(hidden)]
@@ -30,8 +30,6 @@ use crate::faultless::{Broker, Layout};
 use crate::random::Random;
 use crate::world::text_of;
 use crate::{Canary, Failure, Options};
-
-pub use self::old_version::check_old_version;
 
 /// Runs one seed, and returns the sum of the final ledgers. The canary affects only the groups.
 ///

@@ -7,9 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tanda_cluster::{Member, MemberConfig, Packet, ReplicaCommand};
 use tanda_engine::Status;
-use tanda_model::{
-    CLUSTER_VERSION, ClusterView, ConnId, Event, GroupId, Millis, NodeId, OwnState, Request,
-};
+use tanda_model::{ClusterView, ConnId, Event, GroupId, Millis, NodeId, OwnState, Request};
 use tanda_node::{Node, NodeConfig};
 use tanda_wal::mem_disk::MemDisk;
 
@@ -35,8 +33,7 @@ pub(crate) struct Layout {
     pub(crate) nodes: usize,
     /// Data groups per node.
     pub(crate) shards: u8,
-    /// The newest cluster version that the nodes announce.
-    pub(crate) version: u16,
+
     /// Changes the configuration of each node.
     pub(crate) configure: fn(&mut NodeConfig),
 }
@@ -46,7 +43,7 @@ impl Layout {
         Self {
             nodes,
             shards,
-            version: CLUSTER_VERSION,
+
             configure: |_| (),
         }
     }
@@ -170,7 +167,7 @@ impl Broker {
         config.node.engine.seed = core::array::from_fn(|_| self.random.draw());
         config.seed = self.random.draw();
         config.info.shards = self.layout.shards;
-        config.info.version = self.layout.version;
+
         config.node.readers = 4;
         (self.layout.configure)(&mut config.node);
         config.init = node == 0;

@@ -27,12 +27,8 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) fn start(version: u16) -> Result<Self, Violation> {
-        let layout = Layout {
-            version,
-            ..Layout::new(3, 1)
-        };
-        let mut broker = Broker::start(0, layout, Canary::None)?;
+    pub(super) fn start() -> Result<Self, Violation> {
+        let mut broker = Broker::start(0, Layout::new(3, 1), Canary::None)?;
         if !broker.leads(META_LEADER, GroupId::META) {
             return Err(stuck("the first node does not lead the meta group"));
         }

@@ -67,12 +67,12 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// Starts a cluster of this cluster version, and creates the queues that the operations use.
+    /// Starts a cluster , and creates the queues that the operations use.
     ///
     /// # Errors
     /// The cluster does not form, or a declaration fails.
-    pub fn start(version: u16) -> Result<Self, MeasureError> {
-        let mut cluster = Cluster::start(version)?;
+    pub fn start() -> Result<Self, MeasureError> {
+        let mut cluster = Cluster::start()?;
         let mut client = Client::connect(&mut cluster, QUEUE_LEADER)?;
         operations::create_queues(&mut client)?;
         client.disconnect();

@@ -3,7 +3,7 @@
 use tanda_model::settings::{
     Changes, KeyValue, QueueType, Setting, SettingValue, ValueType, Values,
 };
-use tanda_model::{CLUSTER_VERSION, KeyKind, KeyPart};
+use tanda_model::{KeyKind, KeyPart};
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use super::creator::is_policy_key;
@@ -322,7 +322,7 @@ fn key(random: &mut Random, header: &str, other: KeyKind) -> SettingValue {
     });
     // Requests hold a key in this form, which fixes the meaning of its parts.
     KeyValue(Setting::DedupKey, &key)
-        .stored(&Values::default(), CLUSTER_VERSION)
+        .stored(&Values::default())
         .unwrap_or(key)
 }
 

@@ -1,6 +1,6 @@
 //! Founds a cluster, and injects the faults and operations that only a cluster has.
 
-use tanda_model::{ClusterChange, Feature, GroupId};
+use tanda_model::{ClusterChange, GroupId};
 
 use super::World;
 use super::examine::segments;
@@ -40,9 +40,6 @@ impl World {
         for (index, host) in self.hosts.iter_mut().enumerate() {
             let mut settings: MemberSettings = self.cluster.settings;
             settings.is_founder = index == 0;
-            if self.canary == Canary::UnfitLeaders {
-                settings.version = Feature::Fitness.version() - 1;
-            }
             host.member_settings = Some(settings);
         }
         Ok(())

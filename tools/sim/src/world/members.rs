@@ -196,7 +196,8 @@ impl World {
             }
             self.trace.packet(self.now, index, class, &bytes);
             let is_part = class == TrafficClass::Snapshot && !Packet::tests_link(class, &bytes);
-            if let Some(member) = self.hosts[index].member_mut() {
+            let is_lost = self.canary == Canary::UnfitLeaders && Packet::tests_link(class, &bytes);
+            if let Some(member) = self.hosts[index].member_mut().filter(|_| !is_lost) {
                 member.on_packet(local, bytes);
             }
             if is_part && self.cluster.plan.interrupts_transfer() {

@@ -202,7 +202,7 @@ impl World {
             policies: policies::PolicyOperator::new(seed, is_small),
             quotas: quotas::QuotaOperator::new(seed),
             compactions: compactions::Compactions::draw(seed, options.canary),
-            tenants: tenants::TenantOperator::new(seed, is_small, options.canary),
+            tenants: tenants::TenantOperator::new(seed, is_small),
             settings: SettingsWorkload::draw(seed, options, is_small),
             binder: Binder::draw(seed, options).filter(|_| !is_small),
             backups_done: 0,

@@ -13,6 +13,7 @@ use crate::failure::{Check, Violation, ensure};
 use crate::history::History;
 use crate::history::settings::{FamilyHistory, tag_of};
 use crate::history::workers;
+use crate::host::canary::forget_outcome;
 use crate::invariants::jobs::{self, free_slots, lookups, outcomes, removals};
 use crate::invariants::{demand, discards, protocol, recovers, settings_last};
 use crate::random::Random;
@@ -160,7 +161,7 @@ impl World {
                 .iter()
                 .try_for_each(|it| demand::when_listed(&self.history.checks, it))?;
             outcomes::when_recovered(&client.history, &self.history.checks, since, &mut |it| {
-                ask(&mut node, now, it)
+                Ok(forget_outcome(self.canary, ask(&mut node, now, it)?))
             })?;
         }
         if let Some(timing) = &self.timing {
@@ -218,7 +219,7 @@ impl World {
         for client in core::mem::take(&mut self.settings.clients) {
             let checks = self.history.checks.clone();
             outcomes::sample(&client.history, &checks, self.history.ticks, &mut |it| {
-                self.slow_admin_request(it)
+                Ok(forget_outcome(self.canary, self.slow_admin_request(it)?))
             })?;
             let family = client.history.family;
             for name in family

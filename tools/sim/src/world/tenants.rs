@@ -41,11 +41,10 @@ struct Tenant {
 }
 
 impl TenantOperator {
-    pub(super) fn new(seed: u64, is_small: bool, canary: crate::Canary) -> Self {
+    pub(super) fn new(seed: u64, is_small: bool) -> Self {
         let mut random = Random::stream(seed, "tenants");
         Self {
-            // That canary sets cluster version 1, whose virtual hosts share one configuration.
-            is_active: random.one_in(4) && !is_small && canary != crate::Canary::LateSettlements,
+            is_active: random.one_in(4) && !is_small,
             random,
             serial: 0,
             pending: None,

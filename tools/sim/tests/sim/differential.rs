@@ -1,8 +1,7 @@
 //! Runs fixed seeds and the canaries of the differential test.
 
-use tanda_model::settings::Setting;
 use tanda_model::{DepartureReason, Ledger};
-use tanda_sim::differential::{check_old_version, run};
+use tanda_sim::differential::run;
 use tanda_sim::{Canary, Options};
 
 const SEEDS: u64 = 20;
@@ -28,17 +27,6 @@ fn one_node_and_groups_agree() {
         assert!(totals.departed(reason) > 0, "no message was {reason:?}");
     }
     assert!(totals.duplicates > 0 && totals.refused > 0, "{totals:?}");
-}
-
-#[test]
-fn a_cluster_of_version_2_refuses_newer_features() {
-    let mut refused = check_old_version(0).unwrap();
-    refused.sort_unstable();
-    let newer = Setting::ALL
-        .iter()
-        .copied()
-        .filter(|it| it.spec().since > 2 || *it == Setting::Overflow);
-    assert_eq!(refused, newer.collect::<Vec<_>>());
 }
 
 #[test]

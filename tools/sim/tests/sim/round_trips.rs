@@ -2,7 +2,6 @@
 
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 
-use tanda_model::CLUSTER_VERSION;
 use tanda_sim::round_trips::{Cost, Meter, OPERATIONS, ThrottledRun};
 
 const PAGE: &str = include_str!("../../../../docs/development/internals/round-trips.md");
@@ -28,8 +27,8 @@ fn budget(name: &str) -> Option<Cost> {
 }
 
 /// The cost of each of these operations that differs from its budget.
-fn differences(version: u16, names: &[&'static str]) -> Vec<(&'static str, Cost)> {
-    let mut meter = Meter::start(version).unwrap();
+fn differences(names: &[&'static str]) -> Vec<(&'static str, Cost)> {
+    let mut meter = Meter::start().unwrap();
     let chosen = OPERATIONS.iter().filter(|it| names.contains(&it.name));
     let costs = chosen.map(|it| {
         let cost = meter.measure(it);
@@ -42,7 +41,7 @@ fn differences(version: u16, names: &[&'static str]) -> Vec<(&'static str, Cost)
 #[test]
 fn each_operation_costs_exactly_its_budget() {
     let names: Vec<_> = OPERATIONS.iter().map(|it| it.name).collect();
-    let rows = differences(CLUSTER_VERSION, &names).into_iter();
+    let rows = differences(&names).into_iter();
     let rows: Vec<_> = rows
         .map(|(name, it)| {
             format!(
@@ -61,25 +60,6 @@ fn each_operation_costs_exactly_its_budget() {
     assert_eq!(listed, names);
 }
 
-/// Older cluster versions lack the features that save these round trips.
-#[test]
-fn an_added_round_trip_exceeds_the_budget() {
-    for (version, name) in [
-        (1, "Transaction through an exchange"),
-        (2, "Delete a queue"),
-    ] {
-        let found = differences(version, &["Confirm", name]);
-        let [(differing, cost)] = found[..] else {
-            panic!("version {version}: {found:?}");
-        };
-        let budget = budget(name).unwrap();
-        assert_eq!(differing, name);
-        assert!(cost.at_leader > budget.at_leader, "{name}: {cost:?}");
-        assert!(cost.elsewhere > budget.elsewhere, "{name}: {cost:?}");
-        assert!(cost.syncs > budget.syncs, "{name}: {cost:?}");
-    }
-}
-
 /// Checks every window of a throttle, and returns the time of each delivery.
 fn throttled(limits: &[(u32, u32)], tenants: usize, phases: &[(u64, usize)]) -> Vec<u64> {
     let run = ThrottledRun {
@@ -87,7 +67,7 @@ fn throttled(limits: &[(u32, u32)], tenants: usize, phases: &[(u64, usize)]) -> 
         tenants,
         phases,
     };
-    let times = Meter::start(CLUSTER_VERSION).unwrap().consume(run).unwrap();
+    let times = Meter::start().unwrap().consume(run).unwrap();
     let times: Vec<_> = times.iter().map(|it| it.0).collect();
     for &(max, window_ms) in limits {
         for (first, next) in times.iter().zip(times.iter().skip(max as usize * tenants)) {

@@ -2,6 +2,7 @@
 //! forward again and through `finalize`.
 #![expect(clippy::print_stdout, reason = "a long test reports its progress")]
 
+mod earlier_versions;
 mod recording;
 mod requests;
 mod tap;
@@ -260,7 +261,7 @@ impl Upgrade {
     }
 
     fn version(&self, index: usize) -> u64 {
-        self.status(index)["version"].as_u64().unwrap()
+        wait_for("the status", || self.cluster.status(index)).version
     }
 
     fn status(&self, index: usize) -> Value {

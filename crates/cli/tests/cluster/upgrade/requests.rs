@@ -105,7 +105,11 @@ const OLD: &[(&str, &str)] = &[
 ];
 
 /// Requests that need a cluster version which the previous release lacks.
-pub(super) const NEW: &[(&str, &str)] = &[];
+pub(super) const NEW: &[(&str, &str)] = &[(
+    "PUT /api/users/imported",
+    r#"{"tags":"","hashing_algorithm":"rabbit_password_hashing_pbkdf2_sha256",
+        "password_hash":"AAECAwQFBgcICQoLDA0ODxTE56M7zvew00TL+bw4s8IOKMvxCdIIyAfZyi6eagjm"}"#,
+)];
 
 pub(super) fn create_queue(cluster: &Cluster) {
     cluster.retry(0, "queue create old-created --max-attempts 2");
@@ -129,10 +133,7 @@ pub(super) fn assert_old_ones_work(cluster: &Cluster, index: usize) {
 /// `node` runs this build.
 pub(super) fn assert_new_ones_are_refused(node: &Broker) {
     let session = send(node, "GET /api/tanda/session", "").json();
-    assert_eq!(
-        session["account"]["needs_finalize"], false,
-        "the web UI needs none of them"
-    );
+    assert_eq!(session["account"]["needs_finalize"], true);
     for (request, body) in NEW {
         let response = send(node, request, body);
         let has_advice = response.text.contains("cluster finalize");

@@ -7,8 +7,8 @@ use tanda_model::manage::controls::{
     Request, SetControl,
 };
 use tanda_model::policy::arguments::refused;
-use tanda_model::settings::NEEDS_FINALIZE;
-use tanda_model::{Feature, Millis, QueueNotFound, ReplyTo, TopologyCode, TopologyError};
+
+use tanda_model::{Millis, QueueNotFound, ReplyTo, TopologyCode, TopologyError};
 
 use super::validate::DURATION_MS_MAX;
 use crate::leader::context::Cx;
@@ -45,11 +45,6 @@ impl ControlAdmin<'_> {
         let missing =
             || TopologyError::new(TopologyCode::NotFound, format!("no queue '{}'", it.name));
         let index = self.0.find_in(it.vhost, &it.name).ok_or_else(missing)?;
-        if !self.0.config().supports(Feature::QueueControls) {
-            return Err(refused(format!(
-                "a pause or a key's limit {NEEDS_FINALIZE}"
-            )));
-        }
         let (queue, key) = (self.0.queue(index), it.key.as_deref());
         let (old, mut new) = (queue.control(key), queue.control(key));
         for change in &it.changes {

@@ -5,11 +5,9 @@ use std::sync::Arc;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::settings::DefineQueue;
 use tanda_model::settings::{ImportedSettings, QueueDefinition, Setting, SettingError, Values};
-use tanda_model::{
-    AdminReply, CheckScriptsError, CreateQueueError, Feature, QueueId, QueueSpec, ReplyTo,
-};
+use tanda_model::{AdminReply, CheckScriptsError, CreateQueueError, QueueId, QueueSpec, ReplyTo};
 
-use super::validate::{check_name, check_spec, script_bytes, storable};
+use super::validate::{check_name, check_spec, script_bytes};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::groups::placement::directory::{Directory, Placements};
@@ -37,9 +35,7 @@ impl Creator<'_> {
 
     pub(super) fn check_fila(&self, mut spec: QueueSpec) -> Result<NewQueue, CreateQueueError> {
         check_spec(&spec, self.core.config())?;
-        if self.core.config().supports(Feature::TenantKeys) {
-            spec.use_tenant_keys();
-        }
+        spec.use_tenant_keys();
         Ok(NewQueue {
             definition: QueueDefinition::of_fila(&spec.resolve(&self.core.config().defaults)),
             vhost: spec.vhost,
@@ -57,7 +53,7 @@ impl Creator<'_> {
     ) {
         let config = self.core.config();
         let new = new.and_then(|mut new| {
-            let missing = settings.missing_in(&new.definition, true, config.cluster_version)?;
+            let missing = settings.missing_in(&new.definition, true)?;
             let changers = [
                 QueueDefinition::changed,
                 QueueDefinition::with_dead_letter_changes,
@@ -71,7 +67,7 @@ impl Creator<'_> {
                     new.vhost,
                     &changes.values(),
                 )?;
-                new.definition = storable(next, changes.0.iter().map(|it| it.0), config)?;
+                new.definition = next;
             }
             Ok(new)
         });
@@ -89,11 +85,12 @@ impl Creator<'_> {
             config,
         ) = (it, self.core.config());
         let new = || {
-            let definition =
-                config.with_presets(QueueDefinition::new(&values, &config.defaults)?)?;
+            let definition = config
+                .presets
+                .apply(QueueDefinition::new(&values, &config.defaults)?);
             check_name(&name, definition.is_paired)?;
             check_settings(self.core, &self.core.throttles, vhost, &definition.values)?;
-            let definition = storable(definition, values.iter().map(|it| it.0), config)?;
+
             Ok(NewQueue {
                 vhost,
                 name,
@@ -155,7 +152,7 @@ impl Creator<'_> {
     ) -> QueueIndex {
         let (id, mut definition) = (self.core.queues().next_id(), new.definition);
         // The older layout would give the scripts the runtime configuration of `fila.vhost`.
-        if self.core.config().supports(Feature::AllSettings) && definition.reads_fila_config {
+        if definition.reads_fila_config {
             (definition.is_legacy, definition.reads_fila_config) = (false, false);
         }
         let home = definition

@@ -6,13 +6,13 @@ use tanda_model::policy::arguments::{QueueText, queue_text, refused};
 use tanda_model::policy::equivalence::check_same;
 use tanda_model::settings::{QueueType, Setting};
 use tanda_model::{
-    AdminReply, ConnId, CreateQueueError, DeclareQueue, DeclaredQueue, Feature, Millis, QueueId,
-    QueueKind, ReplyTo, TopologyCode, TopologyError, VhostId,
+    AdminReply, ConnId, CreateQueueError, DeclareQueue, DeclaredQueue, Millis, QueueId, QueueKind,
+    ReplyTo, TopologyCode, TopologyError, VhostId,
 };
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use super::create::Creator;
-use super::validate::{script_bytes, storable};
+use super::validate::script_bytes;
 use super::waiting::{Declaration, WaitingDeclarations};
 use crate::leader::attach::client_log::ClientLog;
 use crate::leader::context::{Cx, reply_after};
@@ -127,15 +127,11 @@ impl Declarer<'_> {
             Ok(index) => {
                 self.core.metrics_mut().on_declared();
                 let queue = self.core.queue(index);
-                let counts_delayed = self.core.config().supports(Feature::DelayedCounts);
+
                 let declared = DeclaredQueue {
                     name: queue.identity().name.to_string(),
                     messages: queue.depth(),
-                    delayed: if counts_delayed {
-                        queue.delayed_len()
-                    } else {
-                        0
-                    },
+                    delayed: queue.delayed_len(),
                     consumers: (u32::try_from(queue.consumers.live().len()).unwrap_or(u32::MAX))
                         .saturating_add(queue.consumers.awaited_subscriptions()),
                 };
@@ -268,8 +264,9 @@ impl Declarer<'_> {
         let config = self.core.config();
         let existing = self.core.find_in(declare.vhost, &declare.name);
         let is_quorum = |it| self.core.queue(it).definition().queue_type == QueueType::Quorum;
-        let applies = config.supports(Feature::DefaultQueueType) && existing.is_none_or(is_quorum);
-        applies.then_some(config.default_queue_type)
+        existing
+            .is_none_or(is_quorum)
+            .then_some(config.default_queue_type)
     }
 
     /// Checks that a declaration is equivalent to the existing queue.
@@ -328,18 +325,13 @@ impl Declarer<'_> {
         let vhost = self.core.lookup().vhost_text(declare.vhost);
         let text = queue_text(&name, &vhost);
         let config = self.core.config();
-        let stored = declare.with_stored_keys(&text, config.cluster_version)?;
+        let stored = declare.with_stored_keys(&text)?;
         let definition = stored.definition(&text, &config.defaults)?;
-        let given = Setting::ALL
-            .iter()
-            .copied()
-            .filter(|it| definition.has_argument(*it));
         let throttles = &self.core.throttles;
-        let definition = script_bytes(&definition.values, config)
+        script_bytes(&definition.values, config)
             .and_then(|_| check_settings(self.core, throttles, declare.vhost, &definition.values))
-            .and_then(|()| config.with_presets(definition.clone()))
-            .and_then(|it| storable(it, given, config))
             .map_err(|it| refused(format!("invalid args for {text}: {}", it.problem)))?;
+        let definition = config.presets.apply(definition);
         let partner = format!("{name}{DEAD_LETTER_SUFFIX}");
         if definition.is_paired
             && (partner.len() > NAME_BYTES_MAX

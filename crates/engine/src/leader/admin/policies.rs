@@ -3,9 +3,8 @@
 use tanda_model::manage::policy::{
     ListPolicies, PolicyEntry, Reply, Request, SetThrottleOverride, ThrottleOverride,
 };
-use tanda_model::parameter::definition::Definition;
-use tanda_model::settings::NEEDS_FINALIZE;
-use tanda_model::{Feature, PolicyKind, ReplyTo, ThrottleLimit, TopologyError, VhostId};
+
+use tanda_model::{PolicyKind, ReplyTo, ThrottleLimit, TopologyError, VhostId};
 
 use crate::leader::catalog::Catalog;
 use crate::leader::catalog::parameters::ParameterAdmin;
@@ -139,10 +138,6 @@ impl PolicyAdmin<'_> {
         entries: &[PolicyEntry],
         reply: fn(Result<bool, TopologyError>) -> Reply,
     ) -> Option<(ReplyTo, Reply)> {
-        let version = self.core.config().cluster_version;
-        if let Err(error) = entries.iter().try_for_each(|it| check_version(it, version)) {
-            return Some((to, reply(Err(error))));
-        }
         let empty = PolicySet::default();
         let set = self.policies.by_vhost.get(&vhost).unwrap_or(&empty);
         let prepared = set.prepare(entries);
@@ -188,15 +183,4 @@ impl PolicyAdmin<'_> {
     fn catalog(&mut self) -> Catalog<'_> {
         Catalog::new(self.core, self.routes, self.watches, self.policies)
     }
-}
-
-fn check_version(entry: &PolicyEntry, cluster_version: u16) -> Result<(), TopologyError> {
-    let PolicyEntry { kind, policy, .. } = entry;
-    if !Feature::AllSettings.is_in(cluster_version) && policy.needs_settings_version() {
-        let problem = format!("its apply-to or one of its keys {NEEDS_FINALIZE}");
-        return Err(policy.invalid(*kind, problem));
-    }
-    let definition = Definition::parse(&policy.definition, *kind).unwrap_or_default();
-    let checked = definition.values.check_version(cluster_version);
-    checked.map_err(|it| policy.invalid(*kind, it.problem))
 }

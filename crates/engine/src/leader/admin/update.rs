@@ -6,7 +6,7 @@ use tanda_model::manage::settings::ChangeSettings;
 use tanda_model::settings::{Changes, QueueDefinition, Resolver, Setting, SettingError, Source};
 use tanda_model::{AdminReply, GroupId, QueueChanges, QueueId, ReplyTo, UpdateQueueError, VhostId};
 
-use super::validate::{check_changes, script_bytes, storable};
+use super::validate::{check_changes, script_bytes};
 use crate::leader::context::{Cx, give_up};
 use crate::leader::core::LeaderCore;
 use crate::leader::groups::catalog_sync::reports::SettingsReports;
@@ -169,12 +169,7 @@ impl Updater<'_> {
     }
 
     /// In the meta group: copies the settings that a data group has changed.
-    pub(crate) fn on_updated_elsewhere(
-        &mut self,
-        cx: &mut Cx<'_>,
-        id: QueueId,
-        definition: QueueDefinition,
-    ) {
+    fn on_updated_elsewhere(&mut self, cx: &mut Cx<'_>, id: QueueId, definition: QueueDefinition) {
         if let Some(index) = self.core.index_of(id)
             && !self.core.queue(index).is_listed()
             && *self.core.queue(index).definition() != definition
@@ -227,7 +222,7 @@ impl Updater<'_> {
             return Err(UpdateQueueError::Storage);
         }
         check_settings(self.core, &self.core.throttles, it.vhost, &values)?;
-        record.definition = storable(next, changes.0.iter().map(|it| it.0), config)?;
+        record.definition = next;
         Ok((source, record))
     }
 

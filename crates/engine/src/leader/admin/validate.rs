@@ -1,9 +1,9 @@
 //! Validates queue names and policies.
 
-use tanda_model::settings::{NEEDS_FINALIZE, QueueDefinition, Setting, SettingError, Values};
+use tanda_model::settings::{SettingError, Values};
 use tanda_model::{
-    CreateQueueError, EngineConfig, Feature, KeyKind, KeyPart, Limits, Ordering, QueueChanges,
-    QueueSpec, UpdateQueueError,
+    CreateQueueError, EngineConfig, KeyKind, KeyPart, Limits, Ordering, QueueChanges, QueueSpec,
+    UpdateQueueError,
 };
 
 use crate::record::queue::DEAD_LETTER_SUFFIX;
@@ -90,31 +90,6 @@ pub(crate) fn script_bytes(
         *total.get_or_insert(0) += text.len();
     }
     Ok(total)
-}
-
-/// The definition in a form that every node can read. The error names the `given` settings.
-pub(crate) fn storable(
-    queue: QueueDefinition,
-    given: impl Iterator<Item = Setting>,
-    engine: &EngineConfig,
-) -> Result<QueueDefinition, SettingError> {
-    for values in [&queue.values, &queue.dead_letter_values] {
-        values.check_version(engine.cluster_version)?;
-    }
-    if queue.is_legacy || engine.supports(Feature::AllSettings) {
-        return Ok(queue);
-    }
-    queue.to_legacy(&engine.defaults).ok_or_else(|| {
-        let given: Vec<_> = given.collect();
-        let names: Vec<_> = given.iter().map(|it| it.name()).collect();
-        SettingError {
-            setting: given.first().copied().unwrap_or(Setting::QueueType),
-            problem: format!(
-                "setting {} on this queue {NEEDS_FINALIZE}",
-                names.join(", ")
-            ),
-        }
-    })
 }
 
 fn check_script(script: &str, limits: &Limits) -> Result<(), String> {

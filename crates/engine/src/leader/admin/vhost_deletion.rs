@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use tanda_model::ids::{ExchangeId, QueueIndex};
-use tanda_model::{Feature, ParameterKey, ReplyTo, VhostId};
+use tanda_model::{ParameterKey, ReplyTo, VhostId};
 
 use super::remove::slice_queues;
 use crate::leader::context::Cx;
@@ -49,7 +49,7 @@ impl VhostDeletions {
     ) -> bool {
         let is_large = store.queues().sources().of(&vhost) > slice_queues(store.config())
             || store.topology().memory_bytes_of(vhost) > TOPOLOGY_BYTES_MAX;
-        if is_large && store.config().supports(Feature::VhostDeletionMarks) {
+        if is_large {
             let (key, value) = (ParameterKey::of_deletion(vhost), Some(Bytes::new()));
             let end = store.commit(cx, ParameterRecord { key, value }.into());
             store.advance_catalog_lsn(end);

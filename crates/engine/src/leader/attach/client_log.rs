@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use tanda_model::Feature;
 use tanda_model::ids::QueueIndex;
 
 use crate::leader::consumers::Consumers;
@@ -74,9 +73,6 @@ impl ClientLog<'_> {
     }
 
     fn throttles_of_pair(&self, source: QueueIndex) -> Option<Arc<[DeclaredThrottles; 2]>> {
-        if !self.store.config().supports(Feature::DeclaredThrottles) {
-            return None;
-        }
         let both = [Some(source), self.store.dead_letters_of(source)]
             .map(|index| index.map(|it| self.throttles_of(it)).unwrap_or_default());
         both.iter().any(|it| !it.is_empty()).then(|| Arc::new(both))

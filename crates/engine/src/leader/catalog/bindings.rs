@@ -1,9 +1,8 @@
 //! Creates, lists and removes bindings.
 
-use tanda_model::settings::NEEDS_FINALIZE;
 use tanda_model::topology::binding::{Binding, Target};
 use tanda_model::{
-    BindingInfo, BindingSpec, ConnId, Destination, ExchangeKind, Feature, QueueKind, TopologyCode,
+    BindingInfo, BindingSpec, ConnId, Destination, ExchangeKind, QueueKind, TopologyCode,
     TopologyError, VhostId, topology::args,
 };
 use tanda_routing::consistent_hash::{stable_hash, weight_of};
@@ -213,10 +212,6 @@ impl BindingAdmin<'_> {
         let describe = || self.queue_text(queue.identity().vhost, &queue.identity().name);
         if queue.consumers.owner().is_some_and(|owner| owner != conn) {
             return Err(locked_error(&describe()));
-        }
-        if queue.is_dead_letter() && !self.0.config().supports(Feature::AllSettings) {
-            let text = format!("a binding of {} {NEEDS_FINALIZE}", describe());
-            return Err(TopologyError::new(TopologyCode::AccessRefused, text));
         }
         Ok(())
     }

@@ -3,8 +3,7 @@
 use bytes::Bytes;
 use tanda_model::ids::ExchangeId;
 use tanda_model::{
-    ExchangeInfo, ExchangeKind, ExchangeSpec, Feature, TopologyCode, TopologyError, VhostId,
-    topology::args,
+    ExchangeInfo, ExchangeKind, ExchangeSpec, TopologyCode, TopologyError, VhostId, topology::args,
 };
 use tanda_routing::consistent_hash::HashInput;
 use tanda_routing::exchange::{Exchange, NAME_BYTES_MAX};
@@ -148,7 +147,7 @@ impl ExchangeAdmin<'_> {
         };
         let mut records = self.declare(&spec)?.records;
         if let [CatalogRecord::Topology(TopologyRecord::ExchangeDeclared(it))] = &mut *records {
-            it.is_implicit = self.store.config().supports(Feature::ImplicitExchanges);
+            it.is_implicit = true;
         }
         Ok(Decision::new(
             records,

@@ -9,7 +9,7 @@ use tanda_model::cluster::call::{Arrival, Message};
 use tanda_model::dead_letter::relay::{LetterBatchStamp, LetterOptions, Obstacle, Outcome, Wait};
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::Load;
-use tanda_model::{DeadLetterProblem, Feature, Limit, PublishError, idempotency_hash};
+use tanda_model::{DeadLetterProblem, Limit, PublishError, idempotency_hash};
 
 use crate::leader::agenda::receipts::QueuePair;
 use crate::leader::context::Cx;
@@ -41,8 +41,8 @@ pub(crate) enum Origin {
     Local(QueueIndex),
     /// A rejected publish or a local final job. No queue holds it, and it needs no receipt.
     Unstored,
-    /// A batch with this stamp. Without one, a deduplication key stands in for the receipt.
-    Call(Option<LetterBatchStamp>),
+    /// A batch with this stamp.
+    Call(LetterBatchStamp),
 }
 
 /// What [`Receiver::commit`] will do. Nothing else may change the targets before that.
@@ -148,7 +148,7 @@ impl Receiver<'_> {
         let is_current = |index: &QueueIndex| {
             let transit = &self.core.queue(*index).transit;
             let newest = transit.newest_stamp(message.source);
-            !matches!(offer.origin, Origin::Call(Some(stamp)) if stamp < newest)
+            !matches!(offer.origin, Origin::Call(stamp) if stamp < newest)
         };
         for &(id, is_return) in &offer.arrival.queues {
             match self.core.lookup().served(id).filter(is_current) {
@@ -170,7 +170,6 @@ impl Receiver<'_> {
     fn revives_cancelled_batch(&self, index: QueueIndex, offer: &Offer<'_>) -> bool {
         let queue = self.core.queue(index);
         offer.arrival.is_redrive
-            && self.core.config().supports(Feature::BlockedBatches)
             && FailedIn::among(&offer.arrival.message.attributes).is_some_and(|it| {
                 it.queue == queue.identity().id && queue.job_batches().is_cancelled(it.job_batch)
             })
@@ -220,7 +219,7 @@ impl Receiver<'_> {
             && queue.limits().must_displace_for(new);
         let checked = match takes_only_returns && !is_return {
             true => Err(PublishError::QueueFull),
-            false if is_redrive && !must_displace => self.check_redrive(queue, new),
+            false if is_redrive && !must_displace => check_redrive(queue, new),
             false => Ok(()),
         };
         let admitted = checked.and_then(|()| {
@@ -265,27 +264,9 @@ impl Receiver<'_> {
             Err(_) => Obstacle::Other,
         };
         plan.wait(obstacle, offer.options);
-        if is_return && obstacle == whole && self.core.config().supports(Feature::ReturnLists) {
+        if is_return && obstacle == whole {
             plan.wait(returns, offer.options);
         }
-    }
-
-    /// A redrive must cost no message: it causes no overflow, and cannot become a duplicate.
-    fn check_redrive(&self, queue: &Queue, new: &Incoming<'_>) -> Result<(), PublishError> {
-        if !self.core.config().supports(Feature::Receipts)
-            && queue.holds_publishes()
-            && queue.settings().dedup_needs_script()
-        {
-            return Err(PublishError::ScriptFailed);
-        }
-        let load = Load {
-            messages: 1,
-            bytes: body_bytes(new.form, new.content),
-        };
-        queue
-            .limits()
-            .has_room_for(load)
-            .ok_or(PublishError::QueueFull)
     }
 
     /// Carries out a plan in one atomic step. `finish` adds the changes of a local source to it.
@@ -306,10 +287,10 @@ impl Receiver<'_> {
         self.writer().commit_atomic(step);
     }
 
-    fn store_letter(&mut self, cx: &mut Cx<'_>, offer: &Offer<'_>, mut plan: Plan) -> Outcome {
+    fn store_letter(&mut self, cx: &mut Cx<'_>, offer: &Offer<'_>, plan: Plan) -> Outcome {
         let (message, new) = (&offer.arrival.message, &offer.incoming());
         let stamp = match offer.origin {
-            Origin::Call(stamp) => stamp,
+            Origin::Call(stamp) => Some(stamp),
             Origin::Local(_) => (!plan.outcome.waits.is_empty()).then(LetterBatchStamp::default),
             Origin::Unstored => None,
         };
@@ -318,13 +299,10 @@ impl Receiver<'_> {
             Admitter::new(self.core, self.inbound).refuse(index, new, error);
             takers.push(index);
         }
-        for target in &mut plan.targets {
+        for target in &plan.targets {
             takers.extend(stamp.map(|_| target.index));
             if offer.arrival.is_redrive {
                 self.core.note_operation_step(target.index, cx.now);
-            }
-            if offer.origin == Origin::Call(None) {
-                target.keys.dedup = Some(receipt_key(message));
             }
         }
         if let Some(stamp) = stamp {
@@ -436,6 +414,18 @@ impl Plan {
     }
 }
 
+/// A redrive must cost no message, so it causes no overflow.
+fn check_redrive(queue: &Queue, new: &Incoming<'_>) -> Result<(), PublishError> {
+    let load = Load {
+        messages: 1,
+        bytes: body_bytes(new.form, new.content),
+    };
+    queue
+        .limits()
+        .has_room_for(load)
+        .ok_or(PublishError::QueueFull)
+}
+
 /// `None` unless the queue limits the length of each fairness key.
 fn key_obstacle(queue: &Queue, new: &Incoming<'_>) -> Option<Obstacle> {
     queue.settings().max_key_messages?;
@@ -443,8 +433,8 @@ fn key_obstacle(queue: &Queue, new: &Incoming<'_>) -> Option<Obstacle> {
     Some(Obstacle::Key(queue.identity().id, (hash >> 64) as u64))
 }
 
-/// The deduplication key for a letter of an unstamped batch. No client can choose it, because it is
-/// not UTF-8.
+/// The deduplication key that a target has stored instead of a receipt before format version 6. No
+/// client can choose it, because it is not UTF-8.
 fn receipt_key(message: &Message) -> u128 {
     let (id, source) = (message.id.to_bytes(), message.source.0.to_be_bytes());
     idempotency_hash(&[&[0xff][..], &id, &source].concat())

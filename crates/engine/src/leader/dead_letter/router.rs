@@ -4,7 +4,7 @@ use tanda_model::cluster::call::{Address, Arrival, Letter, Message};
 use tanda_model::content::claims::claimed_weight;
 use tanda_model::dead_letter::relay::{LetterOptions, Obstacle, Outcome, RouteVersion};
 use tanda_model::ids::QueueIndex;
-use tanda_model::{Content, DeadLetterProblem, Feature, VhostId};
+use tanda_model::{Content, DeadLetterProblem, VhostId};
 
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
@@ -199,9 +199,6 @@ impl DeadLetter {
         found: &mut Vec<QueueIndex>,
     ) -> Option<DeadLetterProblem> {
         let queues = store.queues();
-        found.retain(|it| {
-            store.config().supports(Feature::AllSettings) || !queues.at(*it).is_dead_letter()
-        });
         let routed = found.len();
         found.retain(|index| !self.is_cycle(reason, &queues.at(*index).identity().name));
         let forwards = |index: &QueueIndex| {

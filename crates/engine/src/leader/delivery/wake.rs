@@ -9,15 +9,11 @@ use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::throttled::waking::Waker;
-use crate::leader::throttle::namespace::is_outdated;
+
 use crate::leader::throttle::sorter::Sorter;
 use crate::leader::throttle::ticket_review::TicketReview;
 use crate::storage::fetches::Waiter;
 use crate::throttle::availability::Availability;
-use crate::throttle::rules::Declarer;
-
-/// Queues that one pass of [`migrate`] visits.
-const MIGRATE_QUEUES: u32 = 64;
 
 /// Maximum messages woken per pass.
 const WAKE_MESSAGES: u64 = 4096;
@@ -44,7 +40,7 @@ impl ThrottleWaker<'_> {
         if !self.core.throttles.has_work(cx.now) {
             return;
         }
-        self.migrate_throttles(cx.now);
+
         self.recheck_buckets(cx.now);
         self.drain_queues();
         let throttles = &mut self.core.throttles;
@@ -159,46 +155,6 @@ impl ThrottleWaker<'_> {
         if Waker::new(queue).drain_throttled(DRAIN_MESSAGES) {
             // Other queues go first, since a backlog may take many passes.
             core.throttles.draining.insert(0, index);
-        }
-    }
-
-    /// After a change of the cluster version, moves some declarations to their new namespace.
-    fn migrate_throttles(&mut self, now: Millis) {
-        // The queues of the previous pass release their waiting messages first.
-        let is_drained = self.core.throttles.draining.is_empty();
-        let Some(from) = self.core.throttles.migrate_from.filter(|_| is_drained) else {
-            return;
-        };
-        let to = from.saturating_add(MIGRATE_QUEUES);
-        self.core.throttles.migrate_from = (to < self.core.store.queues().end()).then_some(to);
-        for index in from..to {
-            // The new version may log the declarations.
-            let queue = self.core.store.queues().get(index);
-            if queue.is_some_and(|it| it.throttled.applying().next().is_some()) {
-                self.core.note_clients(index);
-            }
-            if let Some(queue) = self.core.store.queues().get(index)
-                && is_outdated(self.core.config(), &self.core.throttles, queue)
-            {
-                let consumers = queue
-                    .consumers
-                    .live()
-                    .iter()
-                    .filter_map(|it| self.core.consumers.at(*it));
-                let specs = consumers
-                    .flat_map(|it| &it.options.throttles)
-                    .chain(queue.consumers.kept_throttles());
-                let all = [
-                    (Declarer::Consumer, specs.cloned().collect()),
-                    (Declarer::Queue, queue.policy.throttles().to_vec()),
-                ];
-                for (by, specs) in &all {
-                    self.core.gate().withdraw(now, index, *by, specs);
-                }
-                for (by, specs) in &all {
-                    self.core.gate().declare(now, index, *by, specs);
-                }
-            }
         }
     }
 }

@@ -10,6 +10,7 @@ use super::Engine;
 use crate::leader::admin::vhost_deletion::VhostSlice;
 use crate::leader::context::Cx;
 use crate::leader::groups::calls::CallPurpose;
+use crate::leader::groups::dead_letters::orphans;
 use crate::leader::groups::moves::balance::Balancer;
 use crate::leader::groups::moves::copy::source::ChunkOrder;
 use crate::leader::groups::moves::frozen::{FreezeCheck, Freezer};
@@ -93,10 +94,6 @@ impl Engine {
     fn on_call(&mut self, cx: &mut Cx<'_>, to: ReplyTo, call: CallKind) -> Option<ReturnKind> {
         match call {
             CallKind::Order { epoch, order } => self.on_order(cx, to, epoch, order),
-            CallKind::Arrive(arrivals) => {
-                let outcomes = arrivals!(self).arrive(cx, LetterBatch::unstamped(arrivals));
-                Some(ReturnKind::of_outcomes(None, outcomes))
-            }
             CallKind::ArriveBatch(batch) => {
                 Some(ReturnKind::Outcomes(arrivals!(self).arrive(cx, *batch)))
             }
@@ -109,14 +106,6 @@ impl Engine {
                 let stale = locator!(self).stale_entry(id);
                 self.delete_queues(cx, stale);
                 Some(ReturnKind::Done)
-            }
-            CallKind::Updated(id, definition) => {
-                updater!(self).on_updated_elsewhere(cx, id, *definition);
-                Some(ReturnKind::Done)
-            }
-            CallKind::Relay(letters) => {
-                self.relay(cx, to, LetterBatch::unstamped(letters), None);
-                None
             }
             CallKind::RelayBatch(batch) => {
                 self.relay(cx, to, *batch, None);
@@ -131,12 +120,8 @@ impl Engine {
                 sharer!(self).on_lease_request(cx, to, group, is_applying);
                 None
             }
-            CallKind::Tokens(request) => Some(granting!(self).grant_tokens(cx, request)),
-            CallKind::Grants(_) | CallKind::TenantGrants(..) | CallKind::MixedGrants(..) => {
+            CallKind::TenantGrants(..) | CallKind::MixedGrants(..) => {
                 Some(Delegator(granting!(self)).on_request(cx, call.into_grant_request()?))
-            }
-            CallKind::Allot(group, asks) => {
-                Some(Allotter(granting!(self)).allot_by_group(cx, group, asks))
             }
             CallKind::Allotments(it) => Some(Allotter(granting!(self)).allot_all(cx, &it)),
         }
@@ -204,7 +189,7 @@ impl Engine {
         }
         let index_of = |id| self.core.index_of(id);
         Some(match order {
-            Order::Share(shared) => {
+            Order::ShareWithConfig(shared, config) => {
                 let stale = orders!(self).stale_vhosts(&shared);
                 for name in stale {
                     let found = catalog!(self).check_delete_vhost(&name);
@@ -214,10 +199,6 @@ impl Engine {
                 }
                 orders!(self).adopt(cx, to, *shared);
                 self.vhost_deletions.follow_marks(&self.core);
-                return None;
-            }
-            Order::ShareWithConfig(shared, config) => {
-                self.on_order(cx, to, epoch, Order::Share(shared));
                 orders!(self).adopt_config(cx, config);
                 return None;
             }
@@ -235,8 +216,6 @@ impl Engine {
             }
             Order::Check(id) => index_of(id).map_or(ReturnKind::Missing, |_| ReturnKind::Done),
             Order::Create(record) => self.on_create_order(cx, &record),
-            // A meta leader of an earlier release sends these in cluster version 1. Its move fails.
-            Order::Export { .. } | Order::Import(_) | Order::KeepGraces(_) => ReturnKind::Missing,
             Order::ReadCopy(request) => {
                 self.export(cx, request, QueuePlacement::Frozen, Some(to))?
             }
@@ -335,7 +314,6 @@ impl Engine {
         batch: LetterBatch<Letter>,
         known: Option<RouteVersion>,
     ) {
-        let stamp = batch.stamp;
         // A backup's snapshots could miss a message that passes between their groups.
         let routed = match cx.now < self.moves.held_until {
             true => Some(Default::default()),
@@ -345,7 +323,7 @@ impl Engine {
             let result = ReturnKind::RoutesChanged(self.core.route_changes().version());
             return cx.answer(reply, GroupReply::Return(Return(result)).into());
         };
-        let number = self.relays.open(cx, reply, stamp, outcomes, parts.len());
+        let number = self.relays.open(cx, reply, outcomes, parts.len());
         for (group, part) in parts {
             // The call would time out, and delay the letters for other groups until then.
             if self.directory.lacks_leader(group) {
@@ -355,8 +333,12 @@ impl Engine {
             // The targets need the policies under which the source gave up the messages.
             sharer!(self).share_with(cx, group);
             let purpose = CallPurpose::Arrive(number, part.recipients);
-            self.calls
-                .call(cx, group, CallKind::arrive(part.arrivals), purpose);
+            self.calls.call(
+                cx,
+                group,
+                CallKind::ArriveBatch(part.arrivals.into()),
+                purpose,
+            );
         }
     }
 
@@ -414,7 +396,7 @@ impl Engine {
     pub(super) fn run_orphans(&mut self, cx: &mut Cx<'_>) {
         while let Some((id, batch)) = (self.orphans).next_batch(cx.now, &self.core.state().orphans)
         {
-            let letters = orphan_keeper!(self).letters(cx, &batch);
+            let letters = orphans::letters_of(cx, &batch);
             if self.core.config().has_groups {
                 let (call, purpose) = (CallKind::relay(letters), CallPurpose::Orphans(id, batch));
                 self.calls.call(cx, GroupId::META, call, purpose);

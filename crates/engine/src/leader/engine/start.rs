@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use tanda_model::{EngineConfig, Millis, ReplayError};
+use tanda_model::{CLUSTER_VERSION_MIN, EngineConfig, Millis, ReplayError};
 
 use crate::leader::activate::Activator;
 use crate::leader::admin::closing::ClosedQueues;
@@ -64,10 +64,7 @@ impl Engine {
         let numbers_used = numbers_used(&replica.config, now, journal);
         // The tokens that the previous leader granted may still be used, and a deposed owner of a
         // throttle may still send what it has leased.
-        let may_own = replica
-            .config
-            .supports(tanda_model::Feature::ThrottleOwners);
-        let keeps_open = replica.config.has_groups && (replica.config.group.is_meta() || may_own);
+        let keeps_open = replica.config.has_groups;
         let (throttles, granted) = replica.throttles.finish(now, journal.order(), keeps_open);
         let out = &mut Vec::new();
         let cx = &mut Cx { now, journal, out };
@@ -111,6 +108,9 @@ impl Engine {
         for (queue, page) in skipped_pages {
             encode_page_loaded(engine.core.change().record_mut(), queue, now, page);
             engine.core.append(cx);
+        }
+        if engine.core.config().cluster_version < CLUSTER_VERSION_MIN {
+            engine.core.change().agenda_mut().conversion = Some((Millis(0), 0));
         }
         if engine.core.config().is_replicated {
             engine.watches.eviction.await_watches(now);

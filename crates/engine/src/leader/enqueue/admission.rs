@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
-    DeadLetterFate, DeadLetterProblem, DepartureReason, Feature, Limit, MessageId, PublishBatch,
+    DeadLetterFate, DeadLetterProblem, DepartureReason, Limit, MessageId, PublishBatch,
     PublishError, PublishResult, QueueId, Reasons,
 };
 
@@ -117,7 +117,7 @@ impl Admitter<'_> {
         mut planned: Option<&mut Planned>,
     ) -> Result<(), PublishError> {
         let queue = self.store.queue(index);
-        if let Some(named) = NamedJobBatch::of(queue, new, self.store.config()) {
+        if let Some(named) = NamedJobBatch::of(queue, new) {
             named.check(queue, new)?;
         }
         let successor = Successor::new(queue, new, group, self.store.config());
@@ -256,10 +256,7 @@ impl Admitter<'_> {
             let (owner, key) = queues.dedup_entry(index, *key);
             queues.at(owner).dedup.is_held(key) && !may_be_holder
         });
-        // Without a `dedup-key`, release 0.1.2 would take the exemption for a key.
-        let may_exempt = self.store.config().supports(Feature::Receipts)
-            || queues.at(index).settings().dedup_key.is_some();
-        if let Some(parked) = target.parked.as_mut().filter(|_| may_exempt) {
+        if let Some(parked) = &mut target.parked {
             parked.known = Unclassified::exempt();
         }
         Ok(target)

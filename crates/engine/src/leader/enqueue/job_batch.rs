@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use tanda_model::manage::job_batches::{JobBatchState, KEY_JOB_BATCHES_MAX, parse_name};
-use tanda_model::{Content, EngineConfig, Feature, Limit, PublishError};
+use tanda_model::{Content, Limit, PublishError};
 
 use crate::leader::queue::Queue;
 use crate::leader::queue::dead_letters::failed_in::FailedIn;
@@ -20,15 +20,14 @@ pub(super) enum NamedJobBatch<'a> {
 
 impl<'a> NamedJobBatch<'a> {
     #[inline(always)]
-    pub(super) fn of(queue: &Queue, new: &Incoming<'a>, config: &EngineConfig) -> Option<Self> {
+    pub(super) fn of(queue: &Queue, new: &Incoming<'a>) -> Option<Self> {
         if new.origin == Origin::Redriven || new.origin == Origin::Letter && queue.is_dead_letter()
         {
             return FailedIn::among(new.attributes).map(Self::Failed);
         }
         let name = queue.settings().batch_header.as_ref()?;
         let value = Content::new(new.form, new.content).header(name.as_bytes())?;
-        let may_join = config.supports(Feature::JobBatches) && new.origin != Origin::Restored;
-        may_join.then_some(Self::Header(value))
+        (new.origin != Origin::Restored).then_some(Self::Header(value))
     }
 
     /// Fails if a client's message cannot join its batch. A letter runs outside any batch instead,

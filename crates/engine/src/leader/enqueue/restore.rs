@@ -209,7 +209,7 @@ impl MessageRestorer<'_> {
         let delay_end = self.due_of(saved).filter(|_| saved.image.deliveries == 0);
         let start = delay_end.unwrap_or_else(|| self.own_time(saved, saved.image.id.enqueued_at()));
         let expiry = &self.core.queue(self.index).expiry;
-        expiry.lifetime_from(start, None, self.core.config())
+        expiry.lifetime_from(start, None)
     }
 
     fn due_of(&self, saved: &SavedMessage<'_>) -> Option<Millis> {

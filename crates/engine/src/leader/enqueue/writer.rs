@@ -124,7 +124,7 @@ impl Writer<'_> {
         let (queue, config) = (self.core.queue(index), self.core.config());
         let position = queue.next_position();
         let (key, ttl_ms) = (new.fairness_key_in(queue), new.ttl_ms_in(queue));
-        let named = NamedJobBatch::of(queue, new, config);
+        let named = NamedJobBatch::of(queue, new);
         let job_batch = named.as_ref().and_then(|it| it.joining(queue, new));
         let is_blocked = is_blocked(queue, job_batch);
         let group = keys.group.filter(|_| !is_blocked);
@@ -141,7 +141,7 @@ impl Writer<'_> {
             priority: new.priority_in(queue),
             attributes: !new.attributes.is_empty(),
             unclassified: new.parked.as_ref().map(|parked| parked.known.fields()),
-            expires: (queue.expiry).lifetime_of(queue, id, ttl_ms, due, config),
+            expires: (queue.expiry).lifetime_of(queue, id, ttl_ms, due),
             form: new.form,
             body_len: queue.limits().measure_body(new.form, new.content),
             is_spilled,
@@ -225,7 +225,7 @@ impl Writer<'_> {
             .queue_bytes()
             .saturating_add(len.saturating_mul(queues));
         let spills = self.core.config().is_hot(queue.memory_counted + len, total)
-            || NamedJobBatch::of(queue, new, self.core.config()).is_some();
+            || NamedJobBatch::of(queue, new).is_some();
         self.inbound.open.spilled += u64::from(spills);
         (!spills, spills)
     }

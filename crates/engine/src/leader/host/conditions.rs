@@ -1,6 +1,6 @@
 //! What a node reports between steps.
 
-use tanda_model::{DeliveryBatch, Feature, Millis};
+use tanda_model::{DeliveryBatch, Millis};
 
 use crate::leader::core::LeaderCore;
 use crate::leader::settle::late::LateDelivery;
@@ -17,12 +17,6 @@ pub struct Conditions<'a> {
 impl Conditions<'_> {
     /// Sets [`tanda_model::EngineConfig::cluster_version`].
     pub fn set_cluster_version(&mut self, version: u16) {
-        if self.core.config().cluster_version != version {
-            self.core.change().throttles.migrate_from = Some(0);
-        }
-        if Feature::KeyExpiry.is_in(version) && !self.core.config().supports(Feature::KeyExpiry) {
-            self.core.change().agenda_mut().earlier_expiries = Some((Millis(0), 0));
-        }
         self.core.change().config_mut().cluster_version = version;
     }
 

@@ -134,6 +134,17 @@ impl<'a> Status<'a> {
             .then(|| home.group(GroupId::META))
     }
 
+    /// The ID of a queue.
+    #[must_use]
+    pub fn find_queue(self, vhost: VhostId, name: &str) -> Option<tanda_model::QueueId> {
+        Some(
+            self.store
+                .queue(self.store.find_in(vhost, name)?)
+                .identity()
+                .id,
+        )
+    }
+
     /// Whether an engine would send this consumer to another group.
     #[must_use]
     pub fn redirects(self, it: &AttachedConsumer) -> bool {

@@ -1,7 +1,7 @@
 //! Statistics of queues and of the broker.
 
 use tanda_model::manage::monitor::{Reply, Request, SERVED_QUEUES_MAX, Served, ServedKeys};
-use tanda_model::{Event, Feature, Lsn, ReplyTo};
+use tanda_model::{Event, Lsn, ReplyTo};
 
 use super::sample_changes::SampleDigests;
 use super::sampler::{Sampler, Scope, ledger_of};
@@ -33,8 +33,7 @@ impl MetricQueries<'_> {
         let config = self.store.config();
         let (group, hasher) = (config.group, config.hasher());
         // No other reply can carry them to another node.
-        let has_outcomes = matches!(request, Request::SampleChanges(_))
-            || !config.is_replicated && config.supports(Feature::WorkStats);
+        let has_outcomes = matches!(request, Request::SampleChanges(_)) || !config.is_replicated;
         let Readable {
             queues,
             storage,

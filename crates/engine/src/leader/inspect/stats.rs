@@ -111,7 +111,6 @@ impl Inspector<'_> {
         let resolver = queue.resolver(&self.config.defaults);
         let effective = Setting::ALL
             .iter()
-            .filter(|it| it.spec().since <= self.config.cluster_version)
             .map(|&it| (it, resolver.get(it), resolver.source(it)));
         Ok(Box::new(SettingsReport {
             definition: queue.definition().clone(),

@@ -8,7 +8,7 @@ use tanda_model::manage::job_batches::{
     BlockJobBatch, CancelJobBatch, CloseJobBatch, JobBatchError, JobBatchRef, JobBatchReport,
     JobBatchState, JobBatchUpdate, NAME_BYTES_MAX, Reply, Request, parse_name,
 };
-use tanda_model::{Feature, ReplyTo, VhostId};
+use tanda_model::{ReplyTo, VhostId};
 
 use super::storable;
 use crate::leader::agenda::job_batches::Cancellation;
@@ -90,8 +90,7 @@ impl JobBatchAdmin<'_> {
             }
             Err(error) => return Err(error),
         };
-        let is_new_job = (request.then.as_ref()).is_some_and(|it| !batch.has_final_job(it))
-            && self.store.config().supports(Feature::FinalJobChecks);
+        let is_new_job = (request.then.as_ref()).is_some_and(|it| !batch.has_final_job(it));
         let is_changed = match batch.state {
             JobBatchState::Open => true,
             JobBatchState::Closed if batch.then.is_none() => is_new_job,
@@ -186,9 +185,6 @@ impl JobBatchAdmin<'_> {
         request: Cancellation,
     ) -> Result<Option<JobBatchUpdate>, JobBatchError> {
         let Cancellation { to, blocks, .. } = request;
-        if blocks && !self.store.config().supports(Feature::BlockedBatches) {
-            return Err(JobBatchError::NeedsFinalize);
-        }
         let index = self.find_queue(request.batch.vhost, &request.batch.queue)?;
         let (number, batch) = self.find(index, &request.batch)?;
         let table = self.store.queue(index).job_batches();
@@ -242,9 +238,6 @@ impl JobBatchAdmin<'_> {
     }
 
     fn find_queue(&self, vhost: VhostId, name: &str) -> Result<QueueIndex, JobBatchError> {
-        if !self.store.config().supports(Feature::JobBatches) {
-            return Err(JobBatchError::NeedsFinalize);
-        }
         self.store
             .find_in(vhost, name)
             .ok_or(JobBatchError::QueueNotFound)

@@ -45,7 +45,7 @@ impl FinalJobSender<'_> {
         if numbers.is_empty() || self.core.agenda().job_batches.sending.contains_key(&id) {
             return;
         }
-        let mut letters = LetterBatch::new(Some(stamp(cx, Some(queue))), BTreeSet::new());
+        let mut letters = LetterBatch::new(stamp(cx, Some(queue)), BTreeSet::new());
         let mut bytes = 0;
         for job in numbers.iter().filter_map(|it| final_job(queue, *it)) {
             let options = LetterOptions {
@@ -74,8 +74,10 @@ impl FinalJobSender<'_> {
         numbers: &[JobBatchNumber],
         result: Option<ReturnKind>,
     ) {
-        let options = vec![LetterOptions::default(); numbers.len()];
-        for (number, outcome) in numbers.iter().zip(ReturnKind::outcomes(result, &options)) {
+        for (number, outcome) in numbers
+            .iter()
+            .zip(ReturnKind::outcomes(result, numbers.len()))
+        {
             let outcome = outcome.unwrap_or_else(|| Outcome {
                 is_in_doubt: true,
                 ..Outcome::default()

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
+use tanda_model::DeadLetterProblem;
 use tanda_model::cluster::call::{Letter, ReturnKind};
 use tanda_model::dead_letter::relay::{LetterBatch, LetterOptions, Outcome};
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::{Load, Skip};
-use tanda_model::{DeadLetterProblem, Feature};
 
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::departures::{BATCH_LETTERS, LETTER_BATCH_BYTES, stamp};
@@ -27,7 +27,6 @@ pub(super) struct Relayed {
     options: Vec<LetterOptions>,
     held: Vec<Held>,
     bytes: usize,
-    is_logged: bool,
 }
 
 #[derive(Debug)]
@@ -87,25 +86,20 @@ impl Relayed {
         if self.letters.is_empty() {
             return None;
         }
-        self.is_logged = store.config().supports(Feature::Receipts);
+
         for run in self.held.chunk_by(|a, b| a.destination == b.destination) {
             let entries = &store.queue(from).entries;
             let waiters = run.iter().filter_map(|it| it.waiter);
             let positions: Vec<_> = waiters.map(|it| entries.at(it.slot).position).collect();
-            if let Some(first) = run
-                .first()
-                .filter(|_| self.is_logged && !positions.is_empty())
-            {
+            if let Some(first) = run.first().filter(|_| !positions.is_empty()) {
                 let to = first.destination.as_str().into();
                 store.commit_relay(cx, from, RelayRecord::RedrivesBegun { to, positions });
             }
         }
-        Some(LetterBatch {
-            stamp: self.is_logged.then(|| stamp(cx, Some(store.queue(from)))),
-            blocked: BTreeSet::new(),
-            items: core::mem::take(&mut self.letters),
-            options: self.options.clone(),
-        })
+        let mut batch = LetterBatch::new(stamp(cx, Some(store.queue(from))), BTreeSet::new());
+        batch.items = core::mem::take(&mut self.letters);
+        batch.options = core::mem::take(&mut self.options);
+        Some(batch)
     }
 
     /// Returns each message with its final outcome, if that is known.
@@ -118,7 +112,7 @@ impl Relayed {
     ) -> Vec<(Held, Option<Outcome>)> {
         let taken = self.held.iter().filter_map(|it| it.waiter).count();
         store.queue_mut(from).pending_dead_letters.end_relays(taken);
-        let outcomes = ReturnKind::outcomes(result, &self.options).into_iter();
+        let outcomes = ReturnKind::outcomes(result, self.held.len()).into_iter();
         let outcomes = outcomes.map(|outcome| outcome.filter(|it| it.waits.is_empty()));
         let all: Vec<_> = self.held.into_iter().zip(outcomes).collect();
         let mut source = Source::new(store, from);
@@ -126,12 +120,11 @@ impl Relayed {
             match (held.waiter, outcome) {
                 (None, _) => {}
                 (Some(waiter), Some(outcome)) => source.on_outcome(cx, waiter, outcome),
-                (Some(waiter), None) if self.is_logged => source.defer(cx, waiter),
-                (Some(waiter), None) => source.on_outcome(cx, waiter, &Outcome::default()),
+                (Some(waiter), None) => source.defer(cx, waiter),
             }
         }
         source.finish(cx);
-        if self.is_logged && taken > 0 && all.iter().any(|it| it.1.is_none()) {
+        if taken > 0 && all.iter().any(|it| it.1.is_none()) {
             // The repetition needs a later stamp, so that the target refuses this batch afterwards.
             let waiting = &mut store.queue_mut(from).pending_dead_letters.waiting;
             waiting.on_unanswered(cx.now);

@@ -1,6 +1,5 @@
 //! Why a redrive leaves a message in its queue.
 
-use tanda_model::Feature;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::{Load, Skip};
 
@@ -40,7 +39,7 @@ pub(super) fn check_job_batch(
     store: &QueueStore,
     failed_in: Option<FailedIn>,
 ) -> Result<bool, Stay> {
-    let Some(it) = failed_in.filter(|_| store.config().supports(Feature::BlockedBatches)) else {
+    let Some(it) = failed_in else {
         return Ok(false);
     };
     let index = store.lookup().served(it.queue);

@@ -1,7 +1,7 @@
 //! The last step of recovery for a queue's storage: removes the transient messages that had spilled
 //! to the log, and counts the messages of mixed pages into the schedule.
 
-use tanda_model::{DepartureReason, Feature, ReplayError};
+use tanda_model::{DepartureReason, ReplayError};
 
 use super::pager::Pager;
 use crate::leader::context::Cx;
@@ -66,8 +66,7 @@ impl PageRecovery<'_> {
     /// Returns the messages that remain.
     fn remove_spilled(&mut self, cx: &mut Cx<'_>, slots: Vec<Slot>) -> Vec<Slot> {
         let pager = &mut self.pager;
-        let has_ledger = pager.config.supports(Feature::Ledger);
-        let reason = has_ledger.then_some(DepartureReason::NotRecovered);
+        let reason = DepartureReason::NotRecovered;
         let queue = pager.queue();
         let (spilled, rest): (Vec<_>, _) = slots.into_iter().partition(|it| queue.is_spilled(*it));
         for slots in spilled.chunks(POSITIONS_MAX) {
@@ -79,11 +78,11 @@ impl PageRecovery<'_> {
             positions.sort_unstable();
             begin(record, Kind::Removed, queue.identity().id, cx.now);
             put_positions(record, &positions);
-            record.extend(reason.map(|it| it as u8));
+            record.push(reason as u8);
             cx.journal.append(record);
-            let counted = LedgerChange::Departed(reason, slots.len() as u64);
+            let counted = LedgerChange::Departed(Some(reason), slots.len() as u64);
             pager.apply(MessageChange::Counted(counted));
-            let lost = JobBatchChange::Departing(slots, cx.now, DepartureReason::NotRecovered);
+            let lost = JobBatchChange::Departing(slots, cx.now, reason);
             pager.apply(MessageChange::JobBatch(lost));
             for slot in slots {
                 pager.apply(MessageChange::Removed(*slot, cx.now, None));

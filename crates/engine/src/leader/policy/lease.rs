@@ -1,7 +1,7 @@
 //! The time during which a data group may act on its copy of the policies
 //! ([ADR 28](../../../../../docs/development/adr/0028-policy-leases.md)).
 
-use tanda_model::{EngineConfig, Feature, Millis, NODE_LEASE_MS};
+use tanda_model::{EngineConfig, Millis, NODE_LEASE_MS};
 
 /// A data group outlasts every meta election that its clients' connections outlast.
 pub(crate) const LEASE_MS: u64 = NODE_LEASE_MS + 2 * RENEW_MS;
@@ -19,10 +19,6 @@ pub(crate) struct PolicyLease {
 }
 
 impl PolicyLease {
-    pub(crate) const fn is_in_use(config: &EngineConfig) -> bool {
-        config.has_policy_leases && config.supports(Feature::PolicyLeases)
-    }
-
     /// Whether the engine may have missed a confirmed change, and so must not touch a message.
     #[inline]
     pub(crate) fn is_missing(&self, config: &EngineConfig, now: Millis) -> bool {
@@ -56,5 +52,5 @@ impl PolicyLease {
 }
 
 const fn is_needed(config: &EngineConfig) -> bool {
-    !config.group.is_meta() && PolicyLease::is_in_use(config)
+    !config.group.is_meta() && config.has_policy_leases
 }

@@ -8,7 +8,7 @@ use tanda_model::manage::schedules::{
     ScheduleError, SchedulePage, ScheduleReport, SetOutcome, SetSchedule,
 };
 use tanda_model::schedule::{Miss, MissCause, Progress, SCHEDULES_MAX, ScheduleSpec};
-use tanda_model::{Feature, Millis, PublishBatch, PublishError, PublishResult, Reasons, ReplyTo};
+use tanda_model::{Millis, PublishBatch, PublishError, PublishResult, Reasons, ReplyTo};
 
 use super::ScheduleScratch;
 use super::message::{Occurrence, OccurrenceWriter, fairness_key_of};
@@ -36,12 +36,10 @@ pub(crate) struct ScheduleAdmin<'a> {
 impl ScheduleAdmin<'_> {
     pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
         let (vhost, queue) = request.queue();
-        let index = match self.core.find_in(vhost, queue) {
-            _ if !self.core.config().supports(Feature::Schedules) => {
-                Err(ScheduleError::NeedsFinalize)
-            }
-            found => found.ok_or(ScheduleError::QueueNotFound),
-        };
+        let index = self
+            .core
+            .find_in(vhost, queue)
+            .ok_or(ScheduleError::QueueNotFound);
         let reply = match request {
             Request::SetSchedule(it) => Reply::SetSchedule(index.and_then(|i| self.set(cx, i, it))),
             Request::OnSchedule(it) => Reply::OnSchedule(index.and_then(|i| self.act(cx, i, &it))),
@@ -61,9 +59,6 @@ impl ScheduleAdmin<'_> {
     ) -> Result<(SetOutcome, Box<ScheduleReport>), ScheduleError> {
         let (name, mut spec) = (&*request.name, *request.spec);
         spec.message.content_type.take_if(|it| it.is_empty());
-        if !self.core.config().supports(Feature::CronBothDays) {
-            spec.rule.downgrade();
-        }
         spec.check(name).map_err(ScheduleError::Invalid)?;
         let old = self.find(index, name).ok();
         if let Some(old) = old.as_ref().filter(|it| *it.spec == spec) {

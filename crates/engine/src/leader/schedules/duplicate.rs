@@ -2,22 +2,14 @@
 
 use std::sync::Arc;
 
+use tanda_model::Content;
 use tanda_model::ids::QueueIndex;
 use tanda_model::schedule::{Miss, MissCause, NAME_HEADER, Progress, TIME_HEADER};
-use tanda_model::{Content, EngineConfig, Feature, Millis};
 
 use crate::leader::context::Cx;
 use crate::leader::queue::activity::Activity;
 use crate::leader::store::QueueStore;
 use crate::leader::store::schedules::ScheduleLog;
-
-pub(super) fn miss(config: &EngineConfig, at: Millis) -> Miss {
-    let cause = match config.supports(Feature::DuplicateMisses) {
-        true => MissCause::Duplicate,
-        false => MissCause::Refused,
-    };
-    Miss { at, cause }
-}
 
 /// Handles a stored message that `on_enqueue` has given a known key, if it is the last occurrence
 /// of a schedule.
@@ -34,7 +26,10 @@ pub(crate) fn on_late_duplicate(
         && let Some(at) = it.progress.last
         && header(TIME_HEADER) == Some(at.0.to_string())
     {
-        let miss = Some(miss(store.config(), at));
+        let miss = Some(Miss {
+            at,
+            cause: MissCause::Duplicate,
+        });
         let new = (
             Arc::clone(&it.spec),
             Progress {

@@ -6,8 +6,8 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::schedule::{CLOCK_STEP_MS_MAX, Miss, MissCause, Progress};
 use tanda_model::{Millis, PublishError};
 
+use super::ScheduleScratch;
 use super::message::{Occurrence, OccurrenceWriter};
-use super::{ScheduleScratch, duplicate};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
@@ -149,7 +149,7 @@ impl ScheduleRunner<'_> {
         }
         match result {
             Some(Ok(_)) if is_stored => (new.last, new.miss) = (Some(at), None),
-            Some(Ok(_)) => new.miss = Some(duplicate::miss(self.core.config(), at)),
+            Some(Ok(_)) => new.miss = miss(at, MissCause::Duplicate),
             Some(Err(error)) => return self.retry(index, it, (at, error), wall..next),
             None if refused.is_some() => new.miss = miss(at, MissCause::Refused),
             None => new.miss = miss(at, MissCause::Late),

@@ -10,8 +10,8 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::EventKind;
 use tanda_model::policy::delayed_retry::RequeueCause;
 use tanda_model::{
-    DeadLetterReason, FailureReason, Feature, Lsn, Millis, Ordering, ReplyTo, SettleBatch,
-    SettleError, SettleItem, SettleResult, Settlement,
+    DeadLetterReason, FailureReason, Lsn, Millis, Ordering, ReplyTo, SettleBatch, SettleError,
+    SettleItem, SettleResult, Settlement,
 };
 
 use self::outcome::{LeaseOutcomes, SettleScratch};
@@ -52,7 +52,7 @@ impl Settlements<'_> {
     pub(crate) fn on_settle(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: &SettleBatch) {
         let sender = self.core.consumers.conn(reply.conn).map(|it| it.holder);
         let mut replies = SettleReplies {
-            sender: sender.filter(|_| self.core.config().supports(Feature::ExtendedSettlements)),
+            sender,
             results: Vec::with_capacity(batch.items.len()),
             answer: ReplyBuilder::new(reply),
         };

@@ -1,8 +1,8 @@
 //! Requeues messages, with a delay if their queue sets one, and logs them together.
 
+use tanda_model::Millis;
 use tanda_model::ids::QueueIndex;
 use tanda_model::policy::delayed_retry::RequeueCause;
-use tanda_model::{Feature, Millis};
 
 use crate::leader::context::Cx;
 use crate::leader::queue::activity::timing::TimingWatch;
@@ -71,9 +71,9 @@ impl Requeues {
                 self.ready.extend(position);
                 LeaseChange::Requeued
             }
-            Some(due) if !is_failure && store.config().supports(Feature::ExtendedSettlements) => {
+            Some(due) if !is_failure => {
                 self.postponed.push(position, due);
-                delay_change(store, due)
+                LeaseChange::ConsumerDelay(due)
             }
             _ => {
                 self.failed.push(position, due.unwrap_or(now));
@@ -98,7 +98,7 @@ impl Requeues {
     ) {
         let due = now.after_ms(delay_ms.min(LEASE_MS_MAX));
         store.change_lease(index, slot, LeaseChange::Returned);
-        store.change_lease(index, slot, delay_change(store, due));
+        store.change_lease(index, slot, LeaseChange::ConsumerDelay(due));
         let queue = store.queue_mut(index);
         self.uncounted.push(queue.logged_position(slot), due);
         queue.requeue(slot, Some(due));
@@ -123,29 +123,19 @@ impl Requeues {
                     index,
                     &mut self.uncounted.positions().to_vec(),
                 );
-                write_delays(store, cx, index, &mut self.uncounted);
+                LeaseLog::new(store).write_timed(
+                    cx,
+                    index,
+                    Kind::ConsumerDelay,
+                    &mut self.uncounted,
+                );
             });
         }
     }
 
     pub(super) fn write(&mut self, store: &mut QueueStore, cx: &mut Cx<'_>, index: QueueIndex) {
         LeaseLog::new(store).write_timed(cx, index, Kind::Failed, &mut self.failed);
-        write_delays(store, cx, index, &mut self.postponed);
+        LeaseLog::new(store).write_timed(cx, index, Kind::ConsumerDelay, &mut self.postponed);
         LeaseLog::new(store).write_requeued(cx, index, &mut self.ready);
     }
-}
-
-const fn delay_change(store: &QueueStore, due: Millis) -> LeaseChange {
-    match store.config().supports(Feature::ConsumerDelays) {
-        true => LeaseChange::ConsumerDelay(due),
-        false => LeaseChange::Postponed(due),
-    }
-}
-
-fn write_delays(store: &mut QueueStore, cx: &mut Cx<'_>, index: QueueIndex, delays: &mut Timed) {
-    let kind = match store.config().supports(Feature::ConsumerDelays) {
-        true => Kind::ConsumerDelay,
-        false => Kind::Postponed,
-    };
-    LeaseLog::new(store).write_timed(cx, index, kind, delays);
 }

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
-    Event, Feature, Held, LeaseOwner, QueueEvent, ReceivedDelivery, Resumption, SettleItem,
-    SettleQueue, Settlement, SubId, SubscribeError, SubscribeSpec, SubscriptionEnd,
+    Event, Held, LeaseOwner, QueueEvent, ReceivedDelivery, Resumption, SettleItem, SettleQueue,
+    Settlement, SubId, SubscribeError, SubscribeSpec, SubscriptionEnd,
 };
 
 use super::outcome::{LeaseOutcomes, SettleScratch};
@@ -44,8 +44,8 @@ impl Resumptions<'_> {
             );
         }
         self.core.subscriptions().on_subscribe(cx, sub, spec);
-        let is_logged = self.core.config().supports(Feature::LeaseOwners);
-        let found = self.core.consumers.find(sub).filter(|_| is_logged);
+
+        let found = self.core.consumers.find(sub);
         let Some((consumer, it)) = found.and_then(|at| Some((at, self.core.consumers.at_mut(at)?)))
         else {
             return;

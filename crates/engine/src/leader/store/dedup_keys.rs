@@ -2,7 +2,7 @@
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::EventKind;
-use tanda_model::{DepartureReason, Feature, MessageId, Millis};
+use tanda_model::{DepartureReason, MessageId, Millis};
 
 use super::QueueStore;
 use super::messages::Messages;
@@ -81,14 +81,9 @@ impl DedupKeys<'_> {
         now: Millis,
         reason: DepartureReason,
     ) -> Vec<KeyImage> {
-        let reason = self
-            .0
-            .config
-            .supports(Feature::KeyOutcomes)
-            .then_some(reason);
         let image = |&slot| {
             let (key, id) = self.of_message(index, slot)?;
-            let outcome = reason.and_then(|it| outcome_of(self.0.queues(), index, slot, it));
+            let outcome = outcome_of(self.0.queues(), index, slot, reason);
             Some(KeyImage {
                 key,
                 id,
@@ -136,13 +131,12 @@ impl DedupKeys<'_> {
     /// The leader must have no key whose window started before this time.
     pub(crate) fn log_expiry_before(&mut self, cx: &mut Cx<'_>, index: QueueIndex, before: Millis) {
         let store = &mut *self.0;
-        if store.config.supports(Feature::KeyExpiry) {
-            let queue = store.queue(index).identity().id;
-            begin_counted(&mut store.record, Kind::Remembered, queue, cx.now);
-            finish_counted(&mut store.record, 0);
-            store.record.extend_from_slice(&before.0.to_be_bytes());
-            store.append(cx);
-        }
+
+        let queue = store.queue(index).identity().id;
+        begin_counted(&mut store.record, Kind::Remembered, queue, cx.now);
+        finish_counted(&mut store.record, 0);
+        store.record.extend_from_slice(&before.0.to_be_bytes());
+        store.append(cx);
     }
 
     pub(super) fn write(&mut self, cx: &mut Cx<'_>, index: QueueIndex, keys: &[KeyImage]) {

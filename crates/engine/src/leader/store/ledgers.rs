@@ -2,7 +2,7 @@
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::stats::expired_queues::ExpiredQueue;
-use tanda_model::{DepartureReason, Feature, PublishError, PublishResult};
+use tanda_model::{DepartureReason, PublishError, PublishResult};
 
 use super::QueueStore;
 use super::accounting::Accounting;
@@ -22,20 +22,12 @@ pub(crate) struct Ledgers<'a> {
 }
 
 impl Ledgers<'_> {
-    /// Counts departures, and returns the reason unless the cluster cannot log it yet.
-    pub(super) fn on_departed(
-        &mut self,
-        index: QueueIndex,
-        reason: DepartureReason,
-        count: usize,
-    ) -> Option<DepartureReason> {
+    pub(super) fn on_departed(&mut self, index: QueueIndex, reason: DepartureReason, count: usize) {
         self.store
             .metrics
             .totals
             .add_departures(reason, count as u64);
-        let reason = self.is_enabled().then_some(reason);
-        self.apply(index, LedgerChange::Departed(reason, count as u64));
-        reason
+        self.apply(index, LedgerChange::Departed(Some(reason), count as u64));
     }
 
     /// Counts a rejected publish that was dead-lettered at once, like one that had to be stored.
@@ -105,7 +97,7 @@ impl Ledgers<'_> {
     /// Schedules the record of a ledger that replay could not derive from the other records.
     pub(crate) fn write_later(&mut self, index: QueueIndex) {
         let queue = self.store.queue(index);
-        if self.is_enabled() && (!queue.is_transient() || self.store.config.is_replicated) {
+        if !queue.is_transient() || self.store.config.is_replicated {
             let id = queue.identity().id;
             self.store.agenda.ledgers.insert(id, self.store.metrics.now);
         }
@@ -132,19 +124,13 @@ impl Ledgers<'_> {
     }
 
     fn apply_unlogged(&mut self, index: QueueIndex, change: LedgerChange) {
-        if self.is_enabled() {
-            self.apply(index, change);
-            self.write_later(index);
-            Accounting::new(self.store).count_queue(index);
-        }
+        self.apply(index, change);
+        self.write_later(index);
+        Accounting::new(self.store).count_queue(index);
     }
 
     #[inline(always)]
     fn apply(&mut self, index: QueueIndex, change: LedgerChange) {
         self.store.apply(index, MessageChange::Counted(change));
-    }
-
-    const fn is_enabled(&self) -> bool {
-        self.store.config.supports(Feature::Ledger)
     }
 }

@@ -7,7 +7,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::EventKind;
 use tanda_model::manage::monitor::Counter;
 use tanda_model::{
-    DeadLetterFate, DeadLetterProblem, DeadLetterReport, DepartureReason, Feature, Lsn, Millis,
+    DeadLetterFate, DeadLetterProblem, DeadLetterReport, DepartureReason, Lsn, Millis,
 };
 
 use super::QueueStore;
@@ -57,7 +57,6 @@ impl Messages<'_> {
         slots: &[Slot],
         reason: DepartureReason,
     ) {
-        let keeps_outcomes = self.store.config.supports(Feature::KeyOutcomes);
         for slots in slots.chunks(POSITIONS_MAX) {
             self.before_departure(cx, index, slots, reason);
             let mut positions = core::mem::take(&mut self.store.positions);
@@ -68,12 +67,12 @@ impl Messages<'_> {
                 positions.extend(queue.logged_position(*slot));
                 let is_keyed = queue.entries.at(*slot).flags.has(Flags::DEDUP);
                 has_dedup_key |= is_keyed;
-                let outcome = (is_keyed && keeps_outcomes).then_some(reason);
+                let outcome = is_keyed.then_some(reason);
                 queue.unschedule(*slot);
                 self.store
                     .apply(index, MessageChange::Removed(*slot, cx.now, outcome));
             }
-            let counted = Ledgers::new(self.store).on_departed(index, reason, slots.len());
+            Ledgers::new(self.store).on_departed(index, reason, slots.len());
             if positions.len() < slots.len() {
                 Ledgers::new(self.store).write_later(index);
             }
@@ -85,8 +84,8 @@ impl Messages<'_> {
                 let queue = self.store.queue(index).identity().id;
                 begin(&mut self.store.record, Kind::Removed, queue, cx.now);
                 put_positions(&mut self.store.record, &positions);
-                self.store.record.extend(counted.map(|it| it as u8));
-                if has_dedup_key && keeps_outcomes {
+                self.store.record.push(reason as u8);
+                if has_dedup_key {
                     self.store.record.push(KEEPS_OUTCOMES);
                 }
                 self.store.queue_mut(index).last_lsn = self.store.append(cx);
@@ -164,11 +163,7 @@ impl Messages<'_> {
             self.store.note_operation_step(to, cx.now);
             Recorder::new(self.store, from).record(slots, EventKind::Redriven);
         }
-        let expires = self
-            .store
-            .queue(to)
-            .expiry
-            .lifetime_from(cx.now, None, &self.store.config);
+        let expires = self.store.queue(to).expiry.lifetime_from(cx.now, None);
         let mut bytes_left = MEASURED_BYTES_MAX;
         for slots in slots.chunks(POSITIONS_MAX) {
             self.before_departure(cx, from, slots, departure);
@@ -197,7 +192,7 @@ impl Messages<'_> {
                 self.store.queue_mut(to).schedule(slot, cx.now);
                 self.measure(cx, to, slot, &mut bytes_left);
             }
-            let counted = Ledgers::new(self.store).on_departed(from, departure, slots.len());
+            Ledgers::new(self.store).on_departed(from, departure, slots.len());
             if old.len() < slots.len() {
                 Ledgers::new(self.store).write_later(from);
                 Ledgers::new(self.store).write_later(to);
@@ -208,9 +203,9 @@ impl Messages<'_> {
             let [from_id, to_id] = [from, to].map(|it| self.store.queue(it).identity().id);
             begin(&mut self.store.record, Kind::Moved, from_id, cx.now);
             self.store.record.extend_from_slice(&to_id.0.to_be_bytes());
-            let flag = counted.map_or(0, |_| MOVE_HAS_DEPARTURE);
-            self.store.record.push(reason as u8 | flag);
-            self.store.record.extend(counted.map(|it| it as u8));
+
+            self.store.record.push(reason as u8 | MOVE_HAS_DEPARTURE);
+            self.store.record.push(departure as u8);
             put_positions(&mut self.store.record, &old);
             put_positions(&mut self.store.record, &new);
             if let Some(lifetime) = expires {

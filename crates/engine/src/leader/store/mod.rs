@@ -20,9 +20,7 @@ pub(crate) mod shared_changes;
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::monitor::Counter;
-use tanda_model::{
-    ConfigScope, DeadLetterReports, EngineConfig, Feature, Lsn, MessageId, Millis, VhostId,
-};
+use tanda_model::{ConfigScope, DeadLetterReports, EngineConfig, Lsn, MessageId, Millis, VhostId};
 
 use self::accounting::Accounting;
 use self::atomic::{Atomic, AtomicBudget, AtomicStep};
@@ -150,10 +148,8 @@ impl QueueStore {
     /// The runtime configuration of a virtual host; `None` stands for `fila.vhost`.
     pub(crate) fn config_scope(&self, vhost: Option<VhostId>) -> ConfigScope {
         let fila = self.state.topology.find_vhost(&self.config.fila_vhost);
-        // Release 0.1.1 has one table, and a script must read the same under every leader.
-        let is_own = vhost != fila && self.config.supports(Feature::VhostScopes);
         vhost
-            .filter(|_| is_own)
+            .filter(|_| vhost != fila)
             .map_or(ConfigScope::Default, ConfigScope::Vhost)
     }
 

@@ -4,7 +4,7 @@
 //! message is charged to all its buckets or to none.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::{Feature, Millis, ThrottleSpec};
+use tanda_model::{Millis, ThrottleSpec};
 
 use super::limits::ThrottleLimits;
 use super::namespace;
@@ -21,7 +21,7 @@ use crate::leader::store::access::QueueParts;
 use crate::state::queue::entries::Slot;
 use crate::storage::fetches::Waiter;
 use crate::throttle::availability::Availability;
-use crate::throttle::declarations::Namespace;
+
 use crate::throttle::registry::Throttles;
 use crate::throttle::rules::Declarer;
 
@@ -71,11 +71,8 @@ impl ThrottleGate<'_> {
         by: Declarer,
         throttles: &[ThrottleSpec],
     ) {
-        let config = self.store.config();
-        let namespace = Namespace {
-            vhost: namespace::current(config, self.throttles, self.store.queue(index)),
-            has_marks: config.supports(Feature::ThrottleUnits),
-        };
+        let vhost = self.store.queue(index).identity().vhost;
+        let namespace = namespace::of(self.store.config(), vhost);
         for spec in throttles {
             let at = self.throttles.declare(namespace, spec, index, by, now);
             let Some(scope) = self.throttles.at(at).map(|it| it.scope) else {

@@ -1,11 +1,9 @@
 //! Reads the keys in a consumer's `x-throttles`. Sessions pass each text as the name of a header,
-//! because its meaning depends on the cluster version.
+//! because its meaning depends on the throttles that exist.
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::keys::syntax::KeySyntax;
-use tanda_model::{
-    Feature, KeyKind, KeyPart, LeaseMode, SubscribeError, SubscribeSpec, ThrottleSpec,
-};
+use tanda_model::{KeyKind, KeyPart, LeaseMode, SubscribeError, SubscribeSpec, ThrottleSpec};
 
 use super::namespace;
 use crate::leader::store::QueueStore;
@@ -22,9 +20,6 @@ pub(crate) fn resolve(
     index: QueueIndex,
     spec: &SubscribeSpec,
 ) -> Result<Vec<ThrottleSpec>, SubscribeError> {
-    if !store.config().supports(Feature::KeySyntax) {
-        return Ok(spec.throttles.clone());
-    }
     let tenant_header = store.queue(index).settings().fairness_key.as_deref();
     let as_tenant =
         |part: &KeyPart| match part.kind == KeyKind::Header && Some(&*part.name) == tenant_header {

@@ -2,9 +2,8 @@
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::settings::{Setting, SettingError, Values};
-use tanda_model::{EngineConfig, Feature, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
+use tanda_model::{EngineConfig, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
 
-use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
 use crate::throttle::declarations::Variants;
 use crate::throttle::registry::Throttles;
@@ -14,36 +13,9 @@ use crate::throttle::registry::Throttles;
 const CONSUMER_DECLARATIONS: usize = 4;
 const QUEUE_DECLARATIONS: usize = 8;
 
-/// The namespace of a queue's next declaration. All its declarations share one.
-pub(crate) fn current(
-    config: &EngineConfig,
-    throttles: &Throttles,
-    queue: &Queue,
-) -> Option<VhostId> {
-    let first = queue.throttled.applying().find_map(|it| throttles.at(it.0));
-    let own = queue.identity().vhost;
-    first.map_or_else(
-        || configured(config, queue),
-        |it| it.vhost.filter(|it| *it == own),
-    )
-}
-
-fn configured(config: &EngineConfig, queue: &Queue) -> Option<VhostId> {
-    is_per_vhost(config).then_some(queue.identity().vhost)
-}
-
-fn is_per_vhost(config: &EngineConfig) -> bool {
-    !config.has_broker_wide_throttles && config.supports(Feature::VhostScopes)
-}
-
-/// Whether a queue must declare its throttles again, because the cluster version has changed.
-pub(crate) fn is_outdated(config: &EngineConfig, throttles: &Throttles, queue: &Queue) -> bool {
-    let mut applying = queue
-        .throttled
-        .applying()
-        .filter_map(|it| throttles.at(it.0));
-    current(config, throttles, queue) != configured(config, queue)
-        || config.supports(Feature::ThrottleUnits) && applying.any(|it| !it.is_marked)
+/// The namespace of the throttles that the queues of a virtual host declare.
+pub(crate) fn of(config: &EngineConfig, vhost: VhostId) -> Option<VhostId> {
+    (!config.has_broker_wide_throttles).then_some(vhost)
 }
 
 /// Checks a consumer's declarations against the others in its queue's namespace.
@@ -54,7 +26,7 @@ pub(crate) fn check(
     specs: &[ThrottleSpec],
 ) -> Result<(), SubscribeError> {
     let config = store.config();
-    let vhost = current(config, throttles, store.queue(index));
+    let vhost = of(config, store.queue(index).identity().vhost);
     specs.iter().try_for_each(|spec| {
         let limits_max = CONSUMER_DECLARATIONS * config.limits.throttle_limits_max;
         Variants::new(throttles, &spec.qualified_name(vhost)).check(spec, limits_max)
@@ -69,7 +41,7 @@ pub(crate) fn check_settings(
     values: &Values,
 ) -> Result<(), SettingError> {
     let config = store.config();
-    let vhost = is_per_vhost(config).then_some(vhost);
+    let vhost = of(config, vhost);
     let limits_max = QUEUE_DECLARATIONS * config.limits.throttle_limits_max;
     let specs = values.get(Setting::Throttles).map(|it| it.to_throttles());
     specs.iter().flatten().try_for_each(|spec| {

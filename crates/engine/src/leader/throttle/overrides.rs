@@ -2,10 +2,9 @@
 
 use tanda_model::manage::policy::{ListThrottleOverrides, ThrottleOverride};
 use tanda_model::policy::arguments::refused;
-use tanda_model::settings::NEEDS_FINALIZE;
+
 use tanda_model::{
-    Feature, Millis, ParameterKey, ThrottleLimit, ThrottleUnit, TopologyCode, TopologyError,
-    VhostId,
+    Millis, ParameterKey, ThrottleLimit, ThrottleUnit, TopologyCode, TopologyError, VhostId,
 };
 
 use crate::leader::store::QueueStore;
@@ -56,11 +55,6 @@ impl OverrideAdmin<'_> {
         vhost: VhostId,
         entry: &ThrottleOverride,
     ) -> Result<(ParameterRecord, Vec<ThrottleLimit>), TopologyError> {
-        if !self.store.config().supports(Feature::ThrottleOverrides) {
-            return Err(refused(format!(
-                "an override of a throttle {NEEDS_FINALIZE}"
-            )));
-        }
         if self.store.topology().vhost_name(vhost).is_none() {
             let text = "the virtual host no longer exists".to_owned();
             return Err(TopologyError::new(TopologyCode::NotFound, text));
@@ -73,9 +67,6 @@ impl OverrideAdmin<'_> {
                  {WINDOWS_MAX} are allowed; use a window that another bucket has",
                 entry.throttle
             )));
-        }
-        if entry.counts.is_some() && !self.store.config().supports(Feature::ThrottleUnits) {
-            return Err(refused(format!("the unit of an override {NEEDS_FINALIZE}")));
         }
         let entry = ThrottleOverride {
             counts: (entry.counts).or_else(|| self.declared_unit(vhost, &entry.throttle)),
@@ -94,7 +85,7 @@ impl OverrideAdmin<'_> {
 
     /// The unit of all declarations that an override applies to, if this group may store it.
     pub(crate) fn declared_unit(&self, vhost: VhostId, throttle: &str) -> Option<ThrottleUnit> {
-        if self.store.is_data_group() || !self.store.config().supports(Feature::ThrottleUnits) {
+        if self.store.is_data_group() {
             return None;
         }
         let vhost_name = self.store.topology().vhost_name(vhost)?;

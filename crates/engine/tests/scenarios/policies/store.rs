@@ -177,9 +177,10 @@ fn the_configured_queue_type_applies_only_to_new_queues() {
         b.declared(CLIENT, durable(name));
         b.effective(name).amqp.unwrap().kind
     };
-    b.h.engine.conditions().set_cluster_version(5);
-    assert_eq!(kind(&mut b, "old"), QueueKind::Classic);
-    b.h.engine.conditions().set_cluster_version(6);
+    b.declared(
+        CLIENT,
+        with_args("old", &[("x-queue-type", Value::text("classic"))]),
+    );
     assert_eq!(kind(&mut b, "old"), QueueKind::Classic);
     assert_eq!(kind(&mut b, "new"), QueueKind::Quorum);
     assert_eq!(kind(&mut b, "new"), QueueKind::Quorum);

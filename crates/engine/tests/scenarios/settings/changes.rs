@@ -119,33 +119,6 @@ fn a_ttl_reaches_the_type_fila_only_from_a_policy_for_it() {
 }
 
 #[test]
-fn cluster_version_1_takes_only_what_every_node_can_store() {
-    let mut b = scripted();
-    b.h.engine.conditions().set_cluster_version(1);
-    let mut refused = vec![
-        b.declare_jobs("max-attempts=2"),
-        b.declare_jobs("ordering-key=[header:a]"),
-        b.declare_jobs("queue-type=fila max-priority=1"),
-        b.define_queue("q", "message-ttl=1"),
-    ];
-    b.declare_jobs("message-ttl=9").unwrap();
-    b.change("jobs", "visibility-timeout=9").unwrap();
-    b.define_queue("q", "max-attempts=2 on-failure=dlq ordering-key=k")
-        .unwrap();
-    b.change("q", "durability=fast on-enqueue=v1 max-attempts=null")
-        .unwrap();
-    refused.extend([
-        b.change("jobs", "max-attempts=2"),
-        b.change("q.dlq", "max-length=1"),
-        b.apply_policy(FILA, "", "max-length=1"),
-        b.apply_policy(ALL, "", "max-priority=1"),
-    ]);
-    for error in refused.into_iter().map(Result::unwrap_err) {
-        assert!(error.contains("cluster finalize"), "{error}");
-    }
-}
-
-#[test]
 fn after_the_removal_of_a_ttl_a_message_stays_or_is_dead_lettered_by_its_own() {
     for (name, value, queue) in [
         ("message-ttl", "100", "jobs"),

@@ -168,12 +168,6 @@ fn wrong_controls_change_nothing_and_an_operator_policy_caps_limits() {
             "{text}"
         );
     }
-    b.h.engine.conditions().set_cluster_version(1);
-    assert!(
-        b.control("jobs", None, Pause(None))
-            .unwrap_err()
-            .contains("finalize")
-    );
     b.worker("w", "jobs", None);
     assert_eq!(b.order(), ["a0", "a1"]);
 }

@@ -135,7 +135,7 @@ fn a_missing_or_invalid_cost_is_one_and_is_reported() {
 }
 
 #[test]
-fn costs_need_a_header_and_cluster_version_4() {
+fn costs_need_a_header() {
     for setting in ["fairness=cost", "throttles=api:5/1000"] {
         let mut b = Broker::with_settings("");
         assert!(
@@ -150,11 +150,6 @@ fn costs_need_a_header_and_cluster_version_4() {
             .unwrap();
         assert!(!faults(&mut b).lacks_header);
         b.change("jobs", "cost-header=null").unwrap_err();
-        let values = Changes::parse(&table("", setting)).unwrap().values();
-        assert_eq!(
-            [3, 4].map(|it| values.check_version(it).is_ok()),
-            [false, true]
-        );
     }
     Changes::parse(&table("", "throttles=api:4000000001/1000")).unwrap_err();
 }

@@ -2,18 +2,16 @@
 
 use tanda_engine::{Replica, describe_snapshot};
 use tanda_model::manage::policy::SetPolicy;
-use tanda_model::{AdminCall, ApplyTo, EngineConfig, Lsn, Millis, Policy, PolicyKind, Request};
+use tanda_model::{
+    AdminCall, ApplyTo, CLUSTER_VERSION_MIN, EngineConfig, Lsn, Millis, Policy, PolicyKind, Request,
+};
 
 use super::{VHOST, table};
 use crate::harness::{Harness, build};
 use crate::scenarios::broker::{Broker, CLIENT, job};
 
-fn broker(cluster_version: u16, window_ms: u64) -> Broker {
-    let config = EngineConfig {
-        cluster_version,
-        ..EngineConfig::default()
-    };
-    let mut b = Broker::over(Harness::with_config(config));
+fn broker(window_ms: u64) -> Broker {
+    let mut b = Broker::over(Harness::with_config(EngineConfig::default()));
     b.define_queue("jobs", &format!("dedup-window={window_ms}"))
         .unwrap();
     b
@@ -60,7 +58,7 @@ fn follower_keys(b: &mut Broker) -> usize {
 
 #[test]
 fn a_shorter_window_frees_the_keys_of_followers_without_further_traffic() {
-    let mut b = broker(4, 86_400_000);
+    let mut b = broker(86_400_000);
     add_keys(&mut b, 0..3_000);
     set_window(&mut b, 100);
     b.advance(99);
@@ -71,7 +69,7 @@ fn a_shorter_window_frees_the_keys_of_followers_without_further_traffic() {
 
 #[test]
 fn replay_has_every_live_key_and_few_others() {
-    let mut b = broker(4, 40);
+    let mut b = broker(40);
     for key in 0..120 {
         b.h.now = b.h.now.after_ms(1);
         add_keys(&mut b, key..key + 1);
@@ -87,7 +85,7 @@ fn replay_has_every_live_key_and_few_others() {
 
 #[test]
 fn a_window_that_the_leader_never_applies_expires_no_key() {
-    let mut b = broker(4, 100);
+    let mut b = broker(100);
     set_window(&mut b, 60_000);
     b.run();
     add_keys(&mut b, 0..50);
@@ -102,7 +100,7 @@ fn a_window_that_the_leader_never_applies_expires_no_key() {
 
 #[test]
 fn a_longer_window_brings_no_expired_key_back() {
-    let mut b = broker(4, 100);
+    let mut b = broker(100);
     add_keys(&mut b, 0..1);
     b.advance(50);
     add_keys(&mut b, 1..2);
@@ -116,7 +114,7 @@ fn a_longer_window_brings_no_expired_key_back() {
 
 #[test]
 fn an_expired_key_is_free_before_its_turn_to_be_dropped() {
-    let mut b = broker(4, 100);
+    let mut b = broker(100);
     add_keys(&mut b, 0..100);
     b.h.now = b.h.now.after_ms(100);
     add_keys(&mut b, 50..51);
@@ -125,41 +123,27 @@ fn an_expired_key_is_free_before_its_turn_to_be_dropped() {
 }
 
 #[test]
-fn before_cluster_version_4_followers_use_the_longest_window() {
-    let mut b = broker(3, 1_000);
-    set_window(&mut b, 100);
-    add_keys(&mut b, 0..50);
-    let end = b.h.journal.end;
-    b.advance(999);
-    assert_eq!(b.h.journal.end, end);
-    add_keys(&mut b, 50..51);
-    assert_eq!(follower_keys(&mut b), 51);
-    b.advance(1);
-    add_keys(&mut b, 51..52);
-    assert_eq!(follower_keys(&mut b), 2);
-}
-
-#[test]
-fn followers_drop_the_keys_that_expired_before_cluster_version_4() {
-    for live in [0, 3] {
-        let mut b = broker(3, 86_400_000);
-        // The queue is not in the first slice.
-        b.admin(build::delete_queue("jobs"));
+fn the_first_engine_after_an_earlier_cluster_version_logs_an_expiry_for_each_queue() {
+    for (version, expected) in [(CLUSTER_VERSION_MIN, 0), (CLUSTER_VERSION_MIN - 1, 71)] {
+        let mut b = broker(60_000);
+        // More queues than one slice has.
         for n in 0..70 {
             b.define_queue(&format!("other-{n}"), "").unwrap();
         }
-        b.define_queue("jobs", "dedup-window=86400000").unwrap();
-        set_window(&mut b, 10_000);
-        add_keys(&mut b, 0..50);
-        b.advance(10_000);
-        add_keys(&mut b, 50..50 + live);
-        b.h.config.cluster_version = 4;
-        b.h.engine.conditions().set_cluster_version(4);
-        b.h.engine.conditions().set_storage_full(true);
-        b.advance(1);
-        assert_eq!(follower_keys(&mut b), 50 + live as usize);
-        b.h.engine.conditions().set_storage_full(false);
+        add_keys(&mut b, 0..3);
+        let expiries = |b: &Broker| {
+            let kinds =
+                b.h.journal
+                    .records
+                    .iter()
+                    .map(|it| tanda_engine::record_kind(&it.1));
+            kinds.filter(|it| *it == "Remembered").count()
+        };
+        let before = expiries(&b);
+        b.h.config.cluster_version = version;
+        b.h.restart_unchecked(0);
         b.advance(1_000);
-        assert_eq!(follower_keys(&mut b), live as usize);
+        assert_eq!(expiries(&b) - before, expected);
+        assert_eq!(follower_keys(&mut b), 3);
     }
 }

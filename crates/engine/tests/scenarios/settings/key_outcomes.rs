@@ -1,11 +1,11 @@
 //! A remembered key says how its job ended, and whose job that was.
 
 use tanda_model::manage::messages::{ForgetTenant, Forgotten, KeyOutcome, Selector, ShowOutcome};
-use tanda_model::{CLUSTER_VERSION, DepartureReason as Reason, EngineConfig, Settlement};
+use tanda_model::{DepartureReason as Reason, Settlement};
 
 use super::VHOST;
 use super::messages::CANCEL;
-use crate::harness::{Harness, Msg, build};
+use crate::harness::{Msg, build};
 use crate::scenarios::broker::{Broker, NACK, job};
 
 impl Broker {
@@ -104,29 +104,6 @@ fn an_outcome_ends_with_the_window_and_does_not_pass_to_the_next_job() {
     assert_eq!(b.key_outcome("jobs", "a"), None);
     assert_eq!(b.publish(&[job("b").idempotency("a")]), ["b"]);
     assert_eq!(b.key_outcome("jobs", "a"), None);
-}
-
-#[test]
-fn a_job_that_left_before_the_upgrade_has_no_reason_and_no_tenant() {
-    let mut b = Broker::over(Harness::with_config(EngineConfig {
-        cluster_version: 3,
-        ..EngineConfig::default()
-    }));
-    b.define_queue("jobs", "max-attempts=1 dedup-dead-letters=false")
-        .unwrap();
-    let names = ["acked", "failed", "later"];
-    b.send(&names.map(|it| keyed(it, "acme")));
-    b.take("jobs", Settlement::Ack);
-    b.take("jobs", NACK);
-    b.h.engine.conditions().set_cluster_version(CLUSTER_VERSION);
-    b.take("jobs", Settlement::Ack);
-    for _ in 0..2 {
-        b.restart(0);
-        let reasons = names.map(|it| b.key_outcome("jobs", it).unwrap().reason());
-        assert_eq!(reasons, [None, None, Some(Reason::Acknowledged)]);
-        b.snapshot();
-    }
-    assert_eq!(b.forget_tenant("jobs", "acme", false), [0, 1, 2]);
 }
 
 #[test]

@@ -1,11 +1,10 @@
 //! The ledger names the fate of every message, and keeps it across restarts.
 
-use tanda_engine::record_kind;
 use tanda_model::manage::import::ImportMessages;
 use tanda_model::manage::monitor::{ReadLedger, ReadLedgerTotals};
 use tanda_model::{
-    DepartureReason, EngineConfig, Feature, LeaseMode, PublishTarget, QueueId, QueueLedger,
-    QueueRequest, Request, SettleBatch, Settlement, Span,
+    DepartureReason, EngineConfig, LeaseMode, PublishTarget, QueueId, QueueLedger, QueueRequest,
+    Request, SettleBatch, Settlement, Span,
 };
 
 use super::messages::CANCEL;
@@ -222,28 +221,6 @@ fn a_snapshot_has_the_counts_of_its_position_whatever_happens_meanwhile() {
         b.h.restart_from_snapshot(from, &records, 0);
         assert_eq!([b.ledger("jobs"), b.ledger("jobs.dlq")], before);
     }
-}
-
-#[test]
-fn the_ledger_opens_with_the_messages_of_an_earlier_release() {
-    let mut b = Broker::with_settings("dead-letter-queue=true");
-    b.h.engine
-        .conditions()
-        .set_cluster_version(Feature::Ledger.version() - 1);
-    b.send(&jobs(["a", "b", "c"]));
-    b.publish(&["d", "again"].map(|it| job(it).idempotency("k")));
-    b.take("jobs", Settlement::Ack);
-    b.take("jobs", Settlement::Reject);
-    b.advance(LOG_DELAY_MS);
-    let mut records: Vec<_> = b.h.journal.records.iter().map(|it| it.1.clone()).collect();
-    b.h.engine.begin_snapshot(b.h.now, &b.h.journal);
-    while !b.h.engine.snapshot_slice(100, &mut records) {}
-    assert!(records.iter().all(|it| record_kind(it) != "Ledger"));
-    b.h.engine
-        .conditions()
-        .set_cluster_version(Feature::Ledger.version());
-    b.take("jobs", Settlement::Ack);
-    b.assert_lasting_ledger("jobs", "arrived=2 length=1 acknowledged=1");
 }
 
 #[test]

@@ -17,10 +17,10 @@ fn presets() -> Presets {
     )])
 }
 
-fn with_presets(cluster_version: u16) -> Broker {
+fn with_presets() -> Broker {
     Broker::over(Harness::with_config(EngineConfig {
         presets: presets(),
-        cluster_version,
+
         ..EngineConfig::default()
     }))
 }
@@ -34,7 +34,7 @@ fn survives_a_nack(b: &mut Broker) -> bool {
 #[test]
 fn a_queue_keeps_the_presets_of_its_creation() {
     for (mut b, next, survives) in [
-        (with_presets(2), Presets::default(), true),
+        (with_presets(), Presets::default(), true),
         (broker(), presets(), false),
     ] {
         b.declare_jobs(QUORUM).unwrap();
@@ -46,25 +46,22 @@ fn a_queue_keeps_the_presets_of_its_creation() {
 }
 
 #[test]
-fn a_preset_needs_its_type_an_open_setting_and_a_finalized_cluster() {
-    let refusal = with_presets(1).declare_jobs(QUORUM).unwrap_err();
-    assert!(refusal.contains("cluster finalize"), "{refusal}");
+fn a_preset_needs_its_type_and_an_open_setting() {
     let explicit = format!("{QUORUM} delivery-limit-counts=requeues");
-    for (version, pairs, survives) in [
-        (2, QUORUM, true),
-        (1, "queue-type=classic delivery-limit=0", false),
-        (2, &explicit, false),
-        (2, "queue-type=classic delivery-limit=0", false),
+    for (pairs, survives) in [
+        (QUORUM, true),
+        (&explicit, false),
+        ("queue-type=classic delivery-limit=0", false),
     ] {
-        let mut b = with_presets(version);
+        let mut b = with_presets();
         b.define_queue("jobs", pairs).unwrap();
-        assert_eq!(survives_a_nack(&mut b), survives, "{version}: {pairs}");
+        assert_eq!(survives_a_nack(&mut b), survives, " {pairs}");
     }
 }
 
 #[test]
 fn rejections_and_closed_channels_count_across_restarts_and_keep_the_order() {
-    let mut b = with_presets(2);
+    let mut b = with_presets();
     b.declare_jobs("queue-type=quorum delivery-limit=2")
         .unwrap();
     b.send(&jobs(["a", "b"]));

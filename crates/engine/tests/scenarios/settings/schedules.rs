@@ -305,19 +305,14 @@ fn a_spread_that_moves_an_occurrence_beyond_catch_up_reports_a_miss() {
 
 #[test]
 fn a_duplicate_occurrence_is_a_miss() {
-    for (settings, version, cause) in [
-        ("dedup-key=x-schedule", 4, MissCause::Duplicate),
-        ("dedup-key=x-schedule", 3, MissCause::Refused),
-        (
-            "dedup-key=fairness-key on-enqueue=v1",
-            4,
-            MissCause::Duplicate,
-        ),
+    for settings in [
+        "dedup-key=x-schedule",
+        "dedup-key=fairness-key on-enqueue=v1",
     ] {
         let mut spec = every(10_000);
         spec.message.fairness_key = "acme".to_owned();
         let mut b = with_schedule(&format!("{settings} dedup-window=100"), spec);
-        b.h.engine.conditions().set_cluster_version(version);
+
         let tick = |b: &mut Broker| {
             b.advance(10_000);
             b.h.run_scripts();
@@ -326,7 +321,10 @@ fn a_duplicate_occurrence_is_a_miss() {
         tick(&mut b);
         assert_eq!(b.work().stats.schedule_misses, 1, "{settings}");
         b.restart(0);
-        assert_eq!((b.fired(), b.miss()), (vec![1_010], Some(cause)));
+        assert_eq!(
+            (b.fired(), b.miss()),
+            (vec![1_010], Some(MissCause::Duplicate))
+        );
         tick(&mut b);
         assert_eq!((b.fired(), b.miss()), (vec![1_030], None));
     }
@@ -362,7 +360,7 @@ fn a_message_has_the_headers_for_its_tenant_and_for_the_expiry_of_a_task() {
 }
 
 #[test]
-fn a_pattern_of_version_3_keeps_its_times_until_it_is_set_again() {
+fn a_stored_pattern_for_either_day_keeps_its_times_until_it_is_set_again() {
     let rule = Rule::cron("0 0 */1 * mon".into(), "UTC".into());
     let spec = ScheduleSpec { rule, ..every(0) };
     let next_day = |b: &mut Broker| {
@@ -371,9 +369,11 @@ fn a_pattern_of_version_3_keeps_its_times_until_it_is_set_again() {
         b.on("s", Resume).unwrap().progress.next.0 / (24 * HOUR_MS)
     };
     let mut b = Broker::with_settings("");
-    b.h.engine.conditions().set_cluster_version(3);
-    b.set("s", spec.clone()).unwrap();
-    b.h.engine.conditions().set_cluster_version(4);
+    let rule = Rule::Cron {
+        pattern: "0 0 */1 * mon".into(),
+        time_zone: "UTC".into(),
+    };
+    b.set("s", ScheduleSpec { rule, ..every(0) }).unwrap();
     assert_eq!(next_day(&mut b), 1);
     assert_eq!(b.set("s", spec), Ok(SetOutcome::Changed));
     // Day 0 is a Thursday.
@@ -529,8 +529,6 @@ fn a_queue_that_cannot_keep_a_schedule_refuses_it() {
         let result = b.call(build::set_schedule(queue, "s", every(1_000)));
         assert!(matches!(result, Err(ScheduleError::Invalid(_))), "{queue}");
     }
-    b.h.engine.conditions().set_cluster_version(2);
-    assert_eq!(b.set("s", every(1_000)), Err(ScheduleError::NeedsFinalize));
 }
 
 #[test]

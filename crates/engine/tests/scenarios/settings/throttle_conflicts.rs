@@ -2,7 +2,7 @@
 
 use tanda_model::manage::policy::{ListThrottleOverrides, SetThrottleOverride, ThrottleOverride};
 use tanda_model::manage::work::SampleThrottleFaults;
-use tanda_model::{ApplyTo, CLUSTER_VERSION, PolicyKind, ThrottleLimit, ThrottleUnit};
+use tanda_model::{ApplyTo, PolicyKind, ThrottleLimit, ThrottleUnit};
 
 use super::VHOST;
 use super::costs::{after, costing, throttled};
@@ -134,24 +134,6 @@ fn an_override_keeps_the_unit_that_its_throttle_had() {
         let (vhost, value) = (None, None);
         let stored = b.call(ListThrottleOverrides { vhost, value });
         assert_eq!(stored[0].1.counts, Some(ThrottleUnit::Cost));
-    }
-}
-
-#[test]
-fn the_history_from_before_the_marks_of_units_still_counts() {
-    for throttles in VARIANTS {
-        let mut b = Broker::with_settings("cost-header=cost");
-        b.h.engine.conditions().set_cluster_version(4);
-        b.change("jobs", &format!("throttles={throttles}")).unwrap();
-        b.worker("w", "jobs", None);
-        b.send(&["a", "b", "c"].map(|it| costing(it, 1)));
-        assert_eq!(after(&mut b, 200), "a b", "{throttles}");
-        b.ack("jobs", ["a", "b"]);
-        (b.h.engine.conditions()).set_cluster_version(CLUSTER_VERSION);
-        assert_eq!(after(&mut b, 200), "", "{throttles}");
-        b.restart(0);
-        b.worker("w", "jobs", None);
-        assert_eq!([200, 600].map(|ms| after(&mut b, ms)), ["", "c"]);
     }
 }
 

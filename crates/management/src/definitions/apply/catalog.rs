@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use tanda_model::{
-    CLUSTER_VERSION, ExchangeSpec,
+    ExchangeSpec,
     manage::{
         policy::{PolicyEntry, SetParameter, ThrottleOverride},
         schedules::ScheduleReport,
@@ -116,9 +116,7 @@ impl CatalogComparison<'_> {
         let current = all.iter().find(|it| it.id() == given.id());
         let values = current.map(|it| settings::of_policy(&it.policy.definition));
         let mut wanted = given.clone();
-        match KeyTable::Policy(&given.policy.definition)
-            .stored(&values.unwrap_or_default(), CLUSTER_VERSION)
-        {
+        match KeyTable::Policy(&given.policy.definition).stored(&values.unwrap_or_default()) {
             Ok(stored) => wanted.policy.definition = stored,
             // The check reports the problem.
             Err(_) => return true,

@@ -1,7 +1,7 @@
 //! Prepares a policy for storing.
 
 use tanda_model::{
-    CLUSTER_VERSION, VhostId,
+    VhostId,
     manage::policy::PolicyEntry,
     settings::{KeyTable, Values},
 };
@@ -19,7 +19,7 @@ pub(crate) async fn convert_keys(
     entry: &mut PolicyEntry,
 ) -> Result<Result<(), String>, ClientError> {
     let given = entry.policy.definition.clone();
-    let convert = |current: Values| KeyTable::Policy(&given).stored(&current, CLUSTER_VERSION);
+    let convert = |current: Values| KeyTable::Policy(&given).stored(&current);
     if convert(Values::default()).is_ok_and(|it| it == given) {
         return Ok(Ok(()));
     }

@@ -1,7 +1,7 @@
 //! Creates the queue of an entry, or compares the entry with the existing queue.
 
 use tanda_model::{
-    CLUSTER_VERSION, CreateQueueError, DeclareQueue, QueueSpec, VhostId,
+    CreateQueueError, DeclareQueue, QueueSpec, VhostId,
     admin::admin_call,
     manage::settings::{ChangeSettings, ImportQueue, QueueOrigin},
     settings::QueueDefinition,
@@ -126,7 +126,7 @@ impl<T: Admin> QueueImport<'_, T> {
                 "the queue was deleted during the import".to_owned(),
             ));
         };
-        let missing = match queue.settings.missing_in(&source, is_new, CLUSTER_VERSION) {
+        let missing = match queue.settings.missing_in(&source, is_new) {
             Ok(it) => it,
             Err(error) => return Ok(invalid(error.problem)),
         };

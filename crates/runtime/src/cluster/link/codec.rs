@@ -17,9 +17,10 @@ const READ_BYTES: usize = 64 << 10;
 /// The buffer of a larger packet is not reused.
 const RETAINED_BYTES_MAX: usize = 4 << 20;
 
-/// Set in the traffic class of a listener's greeting if its identity follows. Release 0.1.3 ignores
-/// that field's value.
+/// Flags in the traffic class of a listener's greeting. No release compares that field.
 const IDENTITY_FOLLOWS: u8 = 0x80;
+/// The listener's release raises a stopped cluster to [`tanda_model::CLUSTER_VERSION_MIN`].
+const RAISES_VERSION: u8 = 0x40;
 
 /// The labels keep a peer from returning a proof as its own.
 const DIALER: &[u8] = b"tanda link dialer";
@@ -98,7 +99,10 @@ impl Handshake {
 
     /// The greeting of a listener that has accepted the dialer, and sends its identity next.
     pub(super) fn reply_before_identity(&self, class: TrafficClass) -> Greeting {
-        self.greeting(LISTENER, number_of(class) | IDENTITY_FOLLOWS)
+        self.greeting(
+            LISTENER,
+            number_of(class) | IDENTITY_FOLLOWS | RAISES_VERSION,
+        )
     }
 
     /// Checks the listener's greeting.
@@ -132,6 +136,11 @@ impl Handshake {
 pub(super) const fn announces_identity(reply: &Greeting) -> bool {
     let [_, _, class, ..] = *reply;
     class & IDENTITY_FOLLOWS != 0
+}
+
+pub(super) const fn raises_version(reply: &Greeting) -> bool {
+    let [_, _, class, ..] = *reply;
+    class & RAISES_VERSION != 0
 }
 
 const fn number_of(class: TrafficClass) -> u8 {

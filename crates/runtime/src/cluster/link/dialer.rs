@@ -65,6 +65,7 @@ pub(super) struct Peer {
     pub(super) endpoint: Arc<Endpoint>,
     pub(super) addr: SocketAddr,
     pub(super) identity: Option<Identity>,
+    pub(super) raises_version: bool,
 }
 
 type Dialed = Result<(LinkStream, Peer), Failure>;
@@ -147,6 +148,7 @@ impl Dialer {
             endpoint: self.endpoints.of(&to.address),
             addr,
             identity: None,
+            raises_version: false,
         };
         let socket = MeteredSocket::new(socket, Arc::clone(&peer.endpoint));
         let greet = async {
@@ -157,6 +159,7 @@ impl Dialer {
             let mut reply: codec::Greeting = [0; _];
             stream.read_exact(&mut reply).await?;
             let checked = handshake.on_reply(&reply);
+            peer.raises_version = codec::raises_version(&reply);
             if checked.is_ok() && codec::announces_identity(&reply) {
                 peer.identity = Identity::read(&mut stream).await?;
             }

@@ -24,7 +24,7 @@ mod tls;
 
 use std::{fmt, io, sync::Arc, time::Duration};
 
-use tanda_cluster::Packet;
+use tanda_cluster::{Packet, TrafficClass};
 use tokio::{
     net::TcpListener,
     runtime::{Builder, Handle, Runtime},
@@ -35,7 +35,7 @@ use tokio::{
 pub use self::acceptor::Receiver;
 pub use self::dialer::Observer;
 pub use self::settings::LinkSettings;
-use self::{acceptor::Acceptor, dialer::Dialer, outgoing::OutgoingLink};
+use self::{acceptor::Acceptor, dialer::Dialer, outbox::Destination, outgoing::OutgoingLink};
 use crate::listen::{AcceptLoop, ListenerConfig, WhenFull, connection_limit::ConnectionLimit};
 
 /// Unauthenticated connections. At the limit, a new one evicts the oldest.
@@ -135,6 +135,21 @@ impl Links {
         };
         drop(timeout(FLUSH_TIMEOUT, flushed).await);
     }
+}
+
+/// Whether a node of release 0.1.6 or earlier answers at `address`.
+pub(super) async fn has_earlier_release(settings: LinkSettings, address: &str) -> bool {
+    let to = Destination {
+        address: address.into(),
+        class: TrafficClass::Control,
+    };
+    let Ok(dialer) = Dialer::new(settings) else {
+        return false;
+    };
+    dialer
+        .dial(&to)
+        .await
+        .is_ok_and(|(_, peer)| !peer.raises_version)
 }
 
 impl Drop for Links {

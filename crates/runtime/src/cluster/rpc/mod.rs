@@ -20,7 +20,7 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tanda_cluster::Packet;
-use tanda_model::{ClusterView, Feature, NodeId};
+use tanda_model::{ClusterView, NodeId};
 use tokio::{
     sync::{Semaphore, mpsc, watch},
     time::timeout,
@@ -52,8 +52,7 @@ type CallKey = (NodeId, u128);
 pub enum CallError {
     /// The request may or may not have run.
     Unreachable,
-    /// The cluster's version has no calls.
-    NotFinalized,
+
     /// The call failed for this reason.
     Failed(String),
 }
@@ -94,11 +93,6 @@ impl Rpc {
         }
     }
 
-    /// Whether the cluster version in force has calls.
-    pub const fn is_supported(view: &ClusterView) -> bool {
-        view.supports(Feature::NodeCalls)
-    }
-
     /// The calls of other nodes. Earlier requests are dropped, and their callers repeat them.
     pub fn listen(&self) -> mpsc::Receiver<IncomingCall> {
         let (sender, receiver) = mpsc::channel(OPEN_MAX);
@@ -115,9 +109,6 @@ impl Rpc {
         node: NodeId,
         request: Request,
     ) -> Result<Bytes, CallError> {
-        if !Self::is_supported(&self.view()) {
-            return Err(CallError::NotFinalized);
-        }
         let key = (node, random::u128());
         if !self.is_reachable(node) && self.state.lock().silent.contains(&node) {
             // The node refuses this step if it is back, which ends its silence.

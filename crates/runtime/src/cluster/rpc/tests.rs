@@ -22,7 +22,7 @@ fn view_of(own: u64) -> ClusterView {
     };
     ClusterView {
         own_id: Some(NodeId(own)),
-        version: 2,
+
         nodes: [1, 2].map(node).into(),
         ..ClusterView::default()
     }
@@ -111,13 +111,6 @@ async fn only_the_first_call_waits_for_a_node_that_is_down() {
     // The node has received the probe of the second call.
     sleep(Duration::from_millis(1)).await;
     assert_eq!(pair.call(1).await, Ok(reply(1)));
-}
-
-#[tokio::test(start_paused = true)]
-async fn no_call_starts_before_the_upgrade_is_finalized() {
-    let pair = Pair::new(|_| 1);
-    pair.view.send_modify(|it| Arc::make_mut(it).version = 1);
-    assert_eq!(pair.call(1).await, Err(CallError::NotFinalized));
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures_util::future::try_join_all;
 use tanda_cluster::BackupPhase;
-use tanda_model::{ClusterView, Feature, GroupId, GroupReply, GroupRequest};
+use tanda_model::{ClusterView, GroupId, GroupReply, GroupRequest};
 use tokio::time::{Instant, sleep};
 
 use super::{
@@ -89,10 +89,8 @@ async fn capture_all(
     view: &ClusterView,
 ) -> Result<Sources, String> {
     let mut groups: Vec<_> = view.groups.iter().map(|it| it.id).collect();
-    if groups.is_empty() || !view.supports(Feature::BackupPhases) {
-        let mut sources = begin(shard, &[GroupId::META], BackupPhase::Whole, false).await?;
-        sources.extend(begin(shard, &groups, BackupPhase::Whole, false).await?);
-        return Ok(sources);
+    if groups.is_empty() {
+        return begin(shard, &[GroupId::META], BackupPhase::Whole, false).await;
     }
     groups.push(GroupId::META);
     let mut sources = cut(shard, client, &groups).await?;

@@ -1,6 +1,6 @@
 //! Records what the checks need to know of the traffic between groups.
 
-use tanda_model::cluster::call::{Address, Call, Fate, Return, ReturnKind};
+use tanda_model::cluster::call::{Address, Call, Return, ReturnKind};
 use tanda_model::{
     AdminReply, CallProbe, ConnId, Content, Event, GroupReply, PublishBatch, ReplyTo,
 };
@@ -57,7 +57,7 @@ impl Amqp {
                 let stored = ids
                     .into_iter()
                     .zip(outcomes)
-                    .filter(|(_, outcome)| outcome.to_fate() == Fate::Stored);
+                    .filter(|(_, outcome)| outcome.waits.is_empty() && outcome.failure.is_none());
                 for id in stored.filter_map(|it| it.0) {
                     self.copies.entry(id).or_default().has_arrived = true;
                 }

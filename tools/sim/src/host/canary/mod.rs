@@ -197,12 +197,16 @@ pub(super) fn confirm_early(canary: Canary, request: &Request) -> Option<(ConnId
 }
 
 /// Applies the canaries that affect an engine, or the call that it is about to handle.
-pub(crate) fn before_request(canary: Canary, node: &mut Node<SimDisk>, request: &mut Request) {
-    if canary == Canary::LateSettlements {
-        node.set_cluster_version(1);
-    }
-    if canary == Canary::UnrecordedOutcomes {
-        node.set_cluster_version(3);
+pub(crate) fn before_request(canary: Canary, node: &Node<SimDisk>, request: &mut Request) {
+    if canary == Canary::LateSettlements
+        && let Request::Queue(_, QueueRequest::Settle(batch)) = request
+    {
+        // A settlement by the queue's ID does not say which delivery it means.
+        for item in &mut batch.items {
+            let name = item.queue.name().map(|it| it.text(&batch.data));
+            let id = name.and_then(|it| node.engine().status().find_queue(batch.vhost, it));
+            item.queue = id.map_or(item.queue, SettleQueue::Id);
+        }
     }
     if let Request::Admin {
         request: AdminRequest::Group(request),
@@ -222,6 +226,17 @@ pub(crate) fn before_request(canary: Canary, node: &mut Node<SimDisk>, request: 
             CallProbe(call).lose_arrivals();
         }
     }
+}
+
+/// The `UnrecordedOutcomes` canary.
+pub(crate) fn forget_outcome(canary: Canary, mut reply: AdminReply) -> AdminReply {
+    if canary == Canary::UnrecordedOutcomes
+        && let AdminReply::Manage(reply) = &mut reply
+        && let manage::Reply::Messages(messages::Reply::ShowOutcome(Some(it))) = &mut **reply
+    {
+        it.reason_code = None;
+    }
+    reply
 }
 
 /// The `FreedSegment` canary: removes the oldest segment file, even if it is needed.

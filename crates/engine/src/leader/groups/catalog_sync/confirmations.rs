@@ -12,7 +12,7 @@ use crate::leader::policy::lease::LEASE_MS;
 const LAG_MS_MAX: u64 = 1_000;
 /// The allowance for a data leader's slower clock.
 const DRIFT_MS: u64 = 200;
-/// How long a reply waits in a cluster version without leases.
+/// How long a reply waits in an engine without policy leases.
 const UNLEASED_WAIT_MS: u64 = 2_000;
 
 /// Versions are those of `SharedChanges`, which each meta leader counts from 0.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use tanda_model::cluster::call::{ByteLimit, CatalogChanges, Order, Shared, SharedConfig};
-use tanda_model::{Feature, GroupId, ParameterKey, VhostId};
+use tanda_model::{GroupId, ParameterKey, VhostId};
 
 use super::sharing::Sharing;
 use crate::leader::groups::throttle_grants::Grantor;
@@ -22,20 +22,13 @@ impl CatalogCopy<'_> {
     /// The order for a group that has committed the version `confirmed`. It does not depend on the
     /// orders since, which may be lost.
     pub(super) fn order(&self, confirmed: Option<u64>) -> Order {
-        let changed = confirmed.and_then(|it| self.store.shared().since(it));
+        if let Some(changed) = confirmed.and_then(|it| self.store.shared().since(it)) {
+            return Order::ShareChanges(Box::new(self.changes(changed)));
+        }
         let runtime = &self.store.state().runtime_config;
-        let config = match changed.map(|it| self.changes(it)) {
-            Some(changes) if self.store.config().supports(Feature::CatalogChanges) => {
-                return Order::ShareChanges(Box::new(changes));
-            }
-            Some(changes) => SharedConfig {
-                changes: changes.config,
-                is_complete: false,
-            },
-            None => SharedConfig {
-                changes: runtime.keys(None).map(|it| runtime.change_of(it)).collect(),
-                is_complete: true,
-            },
+        let config = SharedConfig {
+            changes: runtime.keys(None).map(|it| runtime.change_of(it)).collect(),
+            is_complete: true,
         };
         Order::ShareWithConfig(Box::new(self.whole()), config)
     }
@@ -57,7 +50,7 @@ impl CatalogCopy<'_> {
             parameters: parameters
                 .map(|(key, it)| (key.clone(), it.clone()))
                 .collect(),
-            config: Vec::new(),
+            retired: Vec::new(),
             limits: self.byte_limits(),
             throttles: self.grantor.throttles_outside(self.group),
         }

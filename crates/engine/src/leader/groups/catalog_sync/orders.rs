@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tanda_model::cluster::call::{
     CallKind, CatalogChanges, Return, ReturnKind, Shared, SharedConfig, Survey,
 };
-use tanda_model::{ConfigChange, ConfigScope, GroupId, GroupReply, ParameterKey, ReplyTo};
+use tanda_model::{ConfigChange, GroupId, GroupReply, ParameterKey, ReplyTo};
 use tanda_routing::TopologyRecord;
 
 use super::sharing::Sharing;
@@ -92,15 +92,10 @@ impl Orders<'_> {
                 .into_iter()
                 .map(|(key, it)| (key, Some(it))),
         );
-        let config = shared.config.into_iter().map(|(key, value)| ConfigChange {
-            scope: ConfigScope::Default,
-            key,
-            value: Some(value),
-        });
         let changes = CatalogChanges {
             vhosts: shared.vhosts,
             parameters,
-            config: config.collect(),
+            config: Vec::new(),
             limits: Some(shared.limits),
             throttles: Some(shared.throttles),
         };

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::cluster::call::{CallKind, ReturnKind, SettingsReport};
-use tanda_model::{Feature, GroupId, Millis, QueueId};
+use tanda_model::{GroupId, Millis, QueueId};
 
 use crate::leader::context::Cx;
 use crate::leader::groups::calls::{CallPurpose, Calls};
@@ -30,7 +30,7 @@ pub(crate) struct SettingsReports {
 impl SettingsReports {
     /// Call when a queue of a data group is updated or activated.
     pub(crate) fn add(&mut self, store: &QueueStore, id: QueueId) {
-        if store.is_data_group() && store.config().supports(Feature::AllSettings) {
+        if store.is_data_group() {
             self.unreported.insert(id);
         }
     }
@@ -44,8 +44,7 @@ impl SettingsReports {
     }
 
     pub(crate) fn send_due(&mut self, cx: &mut Cx<'_>, store: &QueueStore, calls: &mut Calls) {
-        let batches_reports = store.config().supports(Feature::SettingsReports);
-        if batches_reports && !core::mem::replace(&mut self.has_listed_all, true) {
+        if !core::mem::replace(&mut self.has_listed_all, true) {
             let sources = store.queues().iter().filter(|(_, it)| !it.is_dead_letter());
             self.unreported
                 .extend(sources.map(|(_, it)| it.identity().id));
@@ -53,13 +52,8 @@ impl SettingsReports {
         if self.next_time().is_none_or(|at| cx.now < at) {
             return;
         }
-        let queues_max = if batches_reports {
-            REPORT_QUEUES_MAX
-        } else {
-            1
-        };
         let (mut queues, mut bytes) = (Vec::new(), 0);
-        while queues.len() < queues_max
+        while queues.len() < REPORT_QUEUES_MAX
             && bytes < REPORT_BYTES
             && let Some(id) = self.unreported.pop_first()
         {
@@ -71,15 +65,14 @@ impl SettingsReports {
                 self.in_flight.push(id);
             }
         }
-        let call = match queues.pop_if(|_| !batches_reports) {
-            Some((id, definition)) => CallKind::Updated(id, Box::new(definition)),
-            None if queues.is_empty() => return,
-            None => CallKind::Settings(SettingsReport {
-                group: store.config().group,
-                as_of: cx.journal.order().0,
-                queues,
-            }),
-        };
+        if queues.is_empty() {
+            return;
+        }
+        let call = CallKind::Settings(SettingsReport {
+            group: store.config().group,
+            as_of: cx.journal.order().0,
+            queues,
+        });
         calls.call(cx, GroupId::META, call, CallPurpose::Settings);
     }
 

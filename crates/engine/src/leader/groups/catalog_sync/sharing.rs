@@ -18,7 +18,7 @@ use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::groups::placement::directory::Directory;
 use crate::leader::groups::placement::locate::Locator;
 use crate::leader::groups::throttle_grants::Grantor;
-use crate::leader::policy::lease::PolicyLease;
+
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 
@@ -219,7 +219,7 @@ impl Sharer<'_> {
                 self.calls.order(cx, hint.group, order, CallPurpose::Survey);
             }
         }
-        let has_leases = PolicyLease::is_in_use(self.store.config());
+        let has_leases = self.store.config().has_policy_leases;
         self.sharing
             .confirmations
             .release(cx, self.directory.data_groups(), has_leases);

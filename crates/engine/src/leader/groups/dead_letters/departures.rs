@@ -6,7 +6,7 @@
 use tanda_model::cluster::call::{CallKind, Letter, ReturnKind};
 use tanda_model::dead_letter::relay::{LetterBatch, LetterBatchStamp, LetterOptions};
 use tanda_model::ids::QueueIndex;
-use tanda_model::{Feature, GroupId, QueueId};
+use tanda_model::{GroupId, QueueId};
 
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::departures::{
@@ -79,15 +79,10 @@ impl DepartureSender<'_> {
             letters: batch.options.clone(),
             bytes: batch.items.iter().map(|it| it.message.content.len()).sum(),
         };
-        batch.stamp = self
-            .store
-            .config()
-            .supports(Feature::Receipts)
-            .then_some(departure.stamp);
+        batch.stamp = departure.stamp;
         self.waiting(index).in_flight = Some(departure.stamp);
         self.departures.in_flight_bytes += departure.bytes;
-        let known = self.waiting(index).known_routes();
-        let call = match known.filter(|_| self.store.config().supports(Feature::RouteVersions)) {
+        let call = match self.waiting(index).known_routes() {
             Some(known) => CallKind::RelayIfUnchanged(Box::new(batch), known),
             None => CallKind::relay(batch),
         };
@@ -102,7 +97,7 @@ impl DepartureSender<'_> {
         attempt: &mut Attempt,
     ) -> LetterBatch<Letter> {
         let blocked = self.waiting(index).obstacles(Some(attempt));
-        let (mut batch, mut bytes) = (LetterBatch::new(None, blocked), 0);
+        let (mut batch, mut bytes) = (LetterBatch::new(LetterBatchStamp::default(), blocked), 0);
         let mut is_fetched = true;
         attempt.positions.retain(|&position| {
             let Some(&waiter) = self
@@ -160,7 +155,7 @@ impl DepartureSender<'_> {
             .iter()
             .map(|it| waiting.at(it.position).copied())
             .collect();
-        let outcomes = ReturnKind::outcomes(result, &sent.letters);
+        let outcomes = ReturnKind::outcomes(result, sent.letters.len());
         let mut source = Source::new(self.store, index);
         for (waiter, outcome) in waiters.into_iter().zip(&outcomes) {
             if let (Some(waiter), Some(outcome)) = (waiter, outcome) {

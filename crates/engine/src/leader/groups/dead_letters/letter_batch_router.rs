@@ -75,10 +75,6 @@ impl LetterBatchRouter<'_> {
                     .or_default()
                     .push(target);
             }
-            // The answer to an unstamped batch cannot say that a failure is final.
-            if batch.stamp.is_none() && !by_group.is_empty() {
-                routed.outcome.failure = None;
-            }
             for (group, queues) in by_group {
                 let part = parts.entry(group).or_insert_with(|| Part {
                     arrivals: LetterBatch::new(batch.stamp, batch.blocked.clone()),

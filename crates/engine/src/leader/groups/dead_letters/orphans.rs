@@ -9,7 +9,7 @@ use tanda_model::cluster::call::{Letter, ReturnKind};
 use tanda_model::dead_letter::relay::{LetterBatch, LetterOptions, Outcome};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
-    DeadLetterFate, DeadLetterProblem, DeadLetterReport, DepartureReason, Feature, Millis, QueueId,
+    DeadLetterFate, DeadLetterProblem, DeadLetterReport, DepartureReason, Millis, QueueId,
 };
 
 use crate::leader::context::Cx;
@@ -34,7 +34,7 @@ const BYTES_MAX: usize = 32 << 20;
 
 #[derive(Debug, Default)]
 pub(crate) struct OrphanSchedule {
-    /// The orphans that the log cannot hold: before cluster version 2, or on a full disk.
+    /// The orphans that the log cannot hold, because the disk is full.
     unlogged: Orphans,
     /// The queues whose next batch can be sent at once.
     ready: VecDeque<QueueId>,
@@ -130,11 +130,8 @@ impl OrphanKeeper<'_> {
         let final_count = orphans.iter().filter(|it| it.is_final_job).count();
         let (id, count) = (queue.identity().id, orphans.len());
         let bytes = orphans.iter().map(Orphan::memory_bytes).sum();
-        let may_log =
-            self.store.config().supports(Feature::LoggedOrphans) && cx.journal.has_room_for(bytes);
-        for mut orphan in orphans {
-            // Release 0.1.2 cannot read the flag.
-            orphan.at_least_once &= self.store.config().supports(Feature::Receipts);
+        let may_log = cx.journal.has_room_for(bytes);
+        for orphan in orphans {
             let record = OrphanRecord::Added(Box::new(orphan));
             if may_log {
                 self.store.commit(cx, CatalogRecord::Orphan(record));
@@ -157,16 +154,6 @@ impl OrphanKeeper<'_> {
         limit.saturating_sub(used)
     }
 
-    pub(crate) fn letters(&self, cx: &Cx<'_>, orphans: &[Orphan]) -> LetterBatch<Letter> {
-        let has_stamp = self.store.config().supports(Feature::Receipts);
-        LetterBatch {
-            stamp: has_stamp.then(|| stamp(cx, None)),
-            blocked: BTreeSet::new(),
-            items: orphans.iter().map(Orphan::letter).collect(),
-            options: options_of(orphans),
-        }
-    }
-
     /// Keeps the orphans whose fate is unknown, and reports those that are dropped.
     pub(crate) fn on_orphans_sent(
         &mut self,
@@ -176,7 +163,7 @@ impl OrphanKeeper<'_> {
         result: Option<ReturnKind>,
     ) {
         let (sent, mut positions) = (batch.len(), Vec::new());
-        let outcomes = ReturnKind::outcomes(result, &options_of(&batch));
+        let outcomes = ReturnKind::outcomes(result, sent);
         for (orphan, outcome) in batch.into_iter().zip(outcomes) {
             let Some(mut outcome) = outcome.filter(|it| !it.waits_for_storage()) else {
                 continue;
@@ -239,14 +226,18 @@ fn unsent_final_jobs(queue: &Queue) -> usize {
     waiting_final_jobs(queue).count() + planned.count()
 }
 
-fn options_of(orphans: &[Orphan]) -> Vec<LetterOptions> {
-    let options = |it: &Orphan| LetterOptions {
-        position: it.position,
-        waits_for_room: it.at_least_once,
-        is_in_doubt: true,
-        ..LetterOptions::default()
-    };
-    orphans.iter().map(options).collect()
+pub(crate) fn letters_of(cx: &Cx<'_>, orphans: &[Orphan]) -> LetterBatch<Letter> {
+    let mut batch = LetterBatch::new(stamp(cx, None), BTreeSet::new());
+    for it in orphans {
+        let options = LetterOptions {
+            position: it.position,
+            waits_for_room: it.at_least_once,
+            is_in_doubt: true,
+            ..LetterOptions::default()
+        };
+        batch.push(it.letter(), options);
+    }
+    batch
 }
 
 /// The first orphans, up to the one that reaches `bytes_max`.

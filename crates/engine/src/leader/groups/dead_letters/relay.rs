@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tanda_model::cluster::call::{Arrival, Return, ReturnKind};
-use tanda_model::dead_letter::relay::{LetterBatchStamp, LetterOptions, Outcome};
+use tanda_model::dead_letter::relay::Outcome;
 use tanda_model::{GroupReply, QueueId, ReplyTo};
 
 use crate::leader::context::Cx;
@@ -18,7 +18,7 @@ pub(crate) struct Relays {
 #[derive(Debug)]
 struct Relay {
     reply: ReplyTo,
-    stamp: Option<LetterBatchStamp>,
+
     outcomes: Vec<Outcome>,
     groups_left: usize,
 }
@@ -37,13 +37,12 @@ impl Relays {
         &mut self,
         cx: &mut Cx<'_>,
         reply: ReplyTo,
-        stamp: Option<LetterBatchStamp>,
+
         outcomes: Vec<Outcome>,
         groups_left: usize,
     ) -> u64 {
         let relay = Relay {
             reply,
-            stamp,
             outcomes,
             groups_left,
         };
@@ -60,8 +59,10 @@ impl Relays {
         result: Option<ReturnKind>,
     ) {
         if let Some(mut relay) = self.open.remove(&number) {
-            let options = vec![LetterOptions::default(); recipients.0.len()];
-            recipients.merge(ReturnKind::outcomes(result, &options), &mut relay.outcomes);
+            recipients.merge(
+                ReturnKind::outcomes(result, recipients.0.len()),
+                &mut relay.outcomes,
+            );
             relay.groups_left -= 1;
             self.wait_or_answer(cx, number, relay);
         }
@@ -71,7 +72,7 @@ impl Relays {
         if relay.groups_left > 0 {
             self.open.insert(number, relay);
         } else {
-            let result = ReturnKind::of_outcomes(relay.stamp, relay.outcomes);
+            let result = ReturnKind::Outcomes(relay.outcomes);
             cx.answer(relay.reply, GroupReply::Return(Return(result)).into());
         }
     }

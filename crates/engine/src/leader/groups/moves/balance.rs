@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tanda_model::cluster::copy::MoveProgress;
 use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
-use tanda_model::{Feature, GroupId, Millis, QueueId, QueueMove, QueuesByGroup};
+use tanda_model::{GroupId, Millis, QueueId, QueueMove, QueuesByGroup};
 
 use super::running_move::RunningMove;
 use super::table::Moves;
@@ -44,8 +44,7 @@ impl Balancer<'_> {
         if !self.moves.running.is_empty() {
             return (None, true);
         }
-        let is_paused = now < self.moves.held_until.max(self.moves.pinned_until)
-            || !self.store.config().supports(Feature::CopyBeforePause);
+        let is_paused = now < self.moves.held_until.max(self.moves.pinned_until);
         let (directory, hints) = (&self.directory, &self.directory.hints);
         let Some(to) = directory.emptiest(hints, None).filter(|_| !is_paused) else {
             return (None, false);

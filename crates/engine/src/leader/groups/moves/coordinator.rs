@@ -7,10 +7,8 @@
 use tanda_model::cluster::call::{Order, ReturnKind};
 use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
-use tanda_model::settings::NEEDS_FINALIZE;
-use tanda_model::{
-    AdminReply, Feature, GroupId, GroupReply, Millis, NodeId, QueueId, ReplyTo, VhostId,
-};
+
+use tanda_model::{AdminReply, GroupId, GroupReply, Millis, NodeId, QueueId, ReplyTo, VhostId};
 
 use super::balance::Balancer;
 use super::copy::pace::NextStep;
@@ -100,9 +98,6 @@ impl Mover<'_> {
                 ))
             }
             _ if is_there => AdminReply::ClusterChanged(Ok(())),
-            Some(_) if !self.store.config().supports(Feature::CopyBeforePause) => {
-                refused(format!("moving queue '{name}' {NEEDS_FINALIZE}"))
-            }
             Some(_) if cx.now < self.moves.held_until => {
                 refused("a backup is starting; try again".to_owned())
             }
@@ -245,10 +240,7 @@ impl Mover<'_> {
 
     /// Each move's part of the chunks that may be in flight.
     fn window_max(&self) -> u64 {
-        let config = self.store.config();
-        if !config.supports(Feature::CopyWindow) {
-            1
-        } else if config.copy_interval_ms > 0 {
+        if self.store.config().copy_interval_ms > 0 {
             PACED_WINDOW_MAX
         } else {
             WINDOW_MAX / self.moves.running.len().max(1) as u64

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use tanda_model::cluster::allotment::{Allotment, AllotmentAsk};
 use tanda_model::cluster::call::ReturnKind;
 use tanda_model::cluster::throttle::AllotmentRequest;
-use tanda_model::{Feature, GroupId, Millis, ThrottleLimit};
+use tanda_model::{GroupId, Millis, ThrottleLimit};
 
 use super::{Granting, RETRY_MS};
 use crate::leader::context::Cx;
@@ -29,8 +29,6 @@ const TURN_WINDOWS: u64 = 8;
 const WINDOW_CALLS_MIN: u64 = 4;
 /// Polling makes a turn take this long even if calls are faster.
 const CALL_MS_MIN: u64 = 25;
-/// Assumed for a group that does not report the duration of its calls.
-const CALL_MS_DEFAULT: u64 = 125;
 
 /// How many tokens each group wants from each bucket.
 #[derive(Debug, Default)]
@@ -56,21 +54,6 @@ impl Demands {
 pub(crate) struct Allotter<'a>(pub(crate) Granting<'a>);
 
 impl Allotter<'_> {
-    /// Answers a group that does not have [`Feature::ThrottleOwners`] yet.
-    pub(crate) fn allot_by_group(
-        &mut self,
-        cx: &mut Cx<'_>,
-        group: GroupId,
-        asks: Vec<AllotmentAsk>,
-    ) -> ReturnKind {
-        let request = AllotmentRequest {
-            group,
-            asks: asks.into_iter().map(|it| (it, 1)).collect(),
-            call_ms: CALL_MS_DEFAULT,
-        };
-        self.allot_all(cx, &request)
-    }
-
     pub(crate) fn allot_all(&mut self, cx: &mut Cx<'_>, request: &AllotmentRequest) -> ReturnKind {
         let mut left = ALLOTTED_MAX;
         let answers = request
@@ -112,9 +95,9 @@ impl Allotter<'_> {
             .or_default()
             .insert(request.group, demand);
         // After a refusal, the only user of a throttle asks for tokens, and becomes the owner.
-        let may_own = self.0.store.config().supports(Feature::ThrottleOwners);
+
         let limit = (self.0.throttles.of_bucket(bucket))
-            .filter(|it| it.owner().is_none() && !(may_own && it.is_only_for(request.group)))
+            .filter(|it| it.owner().is_none() && !it.is_only_for(request.group))
             .and_then(|_| Availability::new(self.0.throttles, bucket, cx.now).sole_limit())
             .filter(|it| *it == ask.limit);
         let fair = limit.and_then(|it| self.fair_count(cx.now, bucket, it, request));

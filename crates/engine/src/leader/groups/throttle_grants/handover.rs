@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::cluster::call::{Order, ReturnKind};
 use tanda_model::cluster::throttle::{GrantRequest, HistoryChunk, HistoryCursor, ThrottleId};
-use tanda_model::{Feature, GroupId, Millis};
+use tanda_model::{GroupId, Millis};
 
 use super::Granting;
 use crate::leader::context::Cx;
@@ -62,8 +62,7 @@ impl Delegator<'_> {
         let mut reads = 0;
         for throttle in asked {
             let Some(it) = self.0.throttles.at(throttle).filter(|it| {
-                self.0.store.config().supports(Feature::ThrottleOwners)
-                    && it.is_only_for(group)
+                it.is_only_for(group)
                     && it.owner().is_none_or(|owner| owner == group)
                     && !self.0.grantor.recalls.cursors.contains_key(&throttle)
                     && (it.buckets == 0 || reads < READS_MAX)
@@ -154,7 +153,6 @@ impl Owner<'_> {
     /// Takes the answer to a request for tokens.
     pub(crate) fn on_granted(&mut self, cx: &mut Cx<'_>, result: Option<ReturnKind>) {
         let answer = match result {
-            Some(ReturnKind::Granted(grants, is_unknown)) => Some((grants, is_unknown)),
             Some(ReturnKind::Delegated(grants, is_unknown, chunks)) => {
                 for (id, chunk) in &chunks {
                     self.on_chunk(cx, id, chunk);

@@ -9,9 +9,9 @@ mod turn;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::cluster::call::{Ask, CallKind, Grant, ReturnKind, TokenRequest};
+use tanda_model::cluster::call::{Ask, CallKind, Grant, ReturnKind};
 use tanda_model::cluster::throttle::GrantRequest;
-use tanda_model::{Feature, GroupId, KeyPart, Lsn, Millis, ThrottleLimit, ThrottleSpec};
+use tanda_model::{GroupId, KeyPart, Lsn, Millis, ThrottleLimit, ThrottleSpec};
 
 use self::allotter::Demands;
 use self::handover::Recalls;
@@ -110,16 +110,6 @@ impl Granting<'_> {
         }
     }
 
-    /// Answers a group that does not have [`Feature::ThrottleOwners`] yet.
-    pub(crate) fn grant_tokens(&mut self, cx: &mut Cx<'_>, tokens: TokenRequest) -> ReturnKind {
-        let mut request = GrantRequest {
-            tokens,
-            ..GrantRequest::default()
-        };
-        let is_unknown = self.take_reports(cx, &mut request);
-        ReturnKind::Granted(self.grant_all(cx, &request), is_unknown)
-    }
-
     /// Applies the declarations and reports. Returns whether the group must declare again.
     fn take_reports(&mut self, cx: &mut Cx<'_>, request: &mut GrantRequest) -> bool {
         let replaceable = request
@@ -180,10 +170,7 @@ impl Granting<'_> {
     fn grant(&mut self, cx: &mut Cx<'_>, request: &GrantRequest, at: usize) -> Option<Grant> {
         let ask = request.tokens.asks.get(at)?;
         if self.lacks_memory(ask) {
-            return Some(match self.store.config().supports(Feature::TenantGrants) {
-                true => Grant::OutOfBuckets,
-                false => Grant::Wait { ms: TERM_MS_MIN },
-            });
+            return Some(Grant::OutOfBuckets);
         }
         let bucket = self.bucket_of(ask)?;
         let term_ms = request.term_ms.clamp(TERM_MS_MIN, TERM_MS_MAX);
@@ -336,37 +323,14 @@ impl Granting<'_> {
     pub(crate) fn run_tokens(&mut self, cx: &mut Cx<'_>) {
         self.expire_grants(cx);
         let config = self.store.config();
-        let may_own = config.supports(Feature::ThrottleOwners);
-        if self
-            .throttles
-            .tokens
-            .as_ref()
-            .is_some_and(|it| it.may_own != may_own)
-        {
-            // The older request does not say which limits an override replaces.
-            self.throttles.redeclare();
-        }
-        if let Some(tokens) = &mut self.throttles.tokens {
-            tokens.may_own = may_own;
-            tokens.allotments.are_supported = config.supports(Feature::Allotments);
-        }
         let queues = self.store.queues();
         let next_job =
             |it: &Throttles, bucket| BucketUsers::new(queues, it, bucket, cx.now).next_job();
-        if let Some(mut call) = self
+        if let Some(request) = self
             .throttles
             .take_token_request(cx.now, config.group, next_job)
         {
-            if config.supports(Feature::TenantGrants)
-                && let CallKind::Grants(request) = call
-            {
-                let tenants = request.tenants();
-                let mixed = request.mixed();
-                call = match mixed.contains(&true) && config.supports(Feature::MixedGrants) {
-                    true => CallKind::MixedGrants(request, tenants, mixed),
-                    false => CallKind::TenantGrants(request, tenants),
-                };
-            }
+            let call = CallKind::of_grant_request(request);
             self.calls
                 .call(cx, GroupId::META, call, CallPurpose::Tokens);
         }

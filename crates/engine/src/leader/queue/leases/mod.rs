@@ -261,7 +261,7 @@ impl Leases {
         self.find(item.id).filter(|lease| {
             let entry = || state.entries.at(lease.slot);
             if let SettleQueue::Owned { owner, attempt, .. } = item.queue {
-                // A lease has no owner if it is older than the cluster version that logs them.
+                // A lease has no owner if it is older than format version 9.
                 let present = state.lease_owner(lease.slot);
                 return entry().attempt() == attempt && present.is_none_or(|it| it.tag() == owner);
             }

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::{EngineConfig, Feature, MessageId, Millis};
+use tanda_model::{MessageId, Millis};
 
 use crate::leader::queue::Queue;
 use crate::leader::queue::delayed::DueKey;
@@ -190,23 +190,17 @@ impl Expiry {
         id: MessageId,
         ttl_ms: Option<u64>,
         due: Option<Millis>,
-        config: &EngineConfig,
     ) -> Option<Lifetime> {
         // Only the queue's own TTL can stand in for the message's, since a policy may be removed.
         let is_shorter = |ms| state.own_settings().message_ttl_ms.is_none_or(|it| ms < it);
         let start = due.or_else(|| ttl_ms.is_some_and(is_shorter).then(|| id.enqueued_at()))?;
-        self.lifetime_from(start, ttl_ms, config)
+        self.lifetime_from(start, ttl_ms)
     }
 
     /// The lifetime of a message whose own TTL and the queue's count from `start`.
-    pub(crate) fn lifetime_from(
-        &self,
-        start: Millis,
-        ttl_ms: Option<u64>,
-        config: &EngineConfig,
-    ) -> Option<Lifetime> {
+    pub(crate) fn lifetime_from(&self, start: Millis, ttl_ms: Option<u64>) -> Option<Lifetime> {
         let shortest = [ttl_ms, self.ttl_ms].into_iter().flatten().min()?;
-        if ttl_ms == Some(shortest) || !config.supports(Feature::TtlStart) {
+        if ttl_ms == Some(shortest) {
             return Some(Lifetime::fixed(start.after_ms(shortest)));
         }
         Some(Lifetime {

@@ -4,7 +4,7 @@ use tanda_model::manage::import::ImportMessages;
 use tanda_model::manage::job_batches::{
     FINAL_JOB_HEADERS, JobBatchError, JobBatchRef, JobBatchState, ListJobBatches, NAME_BYTES_MAX,
 };
-use tanda_model::{Feature, QueueRequest, Request, SettleBatch};
+use tanda_model::{QueueRequest, Request, SettleBatch};
 use tanda_wire::amqp::Value;
 
 use super::super::{VHOST, queue_restore, restored_pages};
@@ -232,17 +232,10 @@ fn settings_without_a_simple_meaning_are_refused() {
 }
 
 #[test]
-fn batches_wait_for_the_cluster_version() {
+fn a_batch_needs_a_header() {
     let mut b = Broker::with_settings("");
     let request = closing_empty("doc", "jobs");
-    assert_eq!(
-        b.call(request.clone()),
-        Err(JobBatchError::NoJobBatchHeader)
-    );
-    let version = Feature::JobBatches.version() - 1;
-    b.h.engine.conditions().set_cluster_version(version);
-    assert!(b.change("jobs", "batch-header=upload").is_err());
-    assert_eq!(b.call(request), Err(JobBatchError::NeedsFinalize));
+    assert_eq!(b.call(request), Err(JobBatchError::NoJobBatchHeader));
 }
 
 #[test]

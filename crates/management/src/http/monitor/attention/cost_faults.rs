@@ -22,9 +22,6 @@ pub(super) fn conditions(faults: &CostFaults, now: Millis, threshold_ms: u64) ->
             .then(|| Cause::Cost(cause).since(since).about(names, 0))
     };
     let mut all = Vec::new();
-    if let Some(throttle) = &faults.conflict {
-        all.extend(condition(CostCause::Conflict, None, Some(throttle)));
-    }
     if faults.lacks_header {
         all.extend(condition(CostCause::NoHeader, None, None));
     } else if let last @ Some(CostFault { deliveries, .. }) = faults.missing {

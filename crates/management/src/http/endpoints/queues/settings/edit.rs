@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use tanda_api::event::{Event, EventKind};
 use tanda_api::policy::Loss;
 use tanda_model::{
-    CLUSTER_VERSION, CreateQueueError, Subject, UpdateQueueError, VhostId, VhostInfo,
+    CreateQueueError, Subject, UpdateQueueError, VhostId, VhostInfo,
     admin::admin_call,
     manage::settings::{ChangeSettings, DefineQueue},
     settings::{Changes, QueueDefinition, QueueType, Setting, SettingValue, Values},
@@ -301,6 +301,6 @@ fn refused(refusal: Refusal) -> Problem {
 }
 
 fn stored(changes: &Changes, current: &Values) -> Result<Changes, Problem> {
-    let stored = changes.stored(current, CLUSTER_VERSION);
+    let stored = changes.stored(current);
     stored.map_err(|it| bad(it.problem))
 }
