@@ -108,7 +108,6 @@ pub const LEADER: Order = Order {
         "transaction",
         "schedules",
         "inspect",
-        "operations",
         "script",
         "attach",
         "activate",
@@ -228,7 +227,7 @@ impl Order {
             findings.push(Finding::whole(self.sources, what));
         }
         for module in &modules {
-            let Some([own, ..]) = module.path.strip_prefix(self.parent) else {
+            let Some(own) = module.path.strip_prefix(self.parent).and_then(layer_of) else {
                 continue;
             };
             if self.rank(own).is_none() && !self.has_independent_children {
@@ -256,17 +255,26 @@ impl Order {
     }
 
     fn is_forbidden(&self, path: &[&str], own: &str, modules: &[Module<'_>]) -> bool {
-        match path.strip_prefix(self.parent) {
+        match path.strip_prefix(self.parent).map(layer_of) {
             None => false,
             // Importing the parent, or `*` from it, would hide which children are used.
-            Some([]) => true,
-            Some([name, ..]) if *name == own => false,
-            Some([name, ..]) => match self.rank(name) {
+            Some(None) => true,
+            Some(Some(name)) if name == own => false,
+            Some(Some(name)) => match self.rank(name) {
                 Some(rank) => self.rank(own).is_some_and(|own| rank > own),
                 // A name in the crate root may be another crate.
-                None => !self.parent.is_empty() || modules.iter().any(|it| it.path == [*name]),
+                None => !self.parent.is_empty() || modules.iter().any(|it| it.path == [name]),
             },
         }
+    }
+}
+
+/// The layer of a path below an order's parent.
+fn layer_of<'a>(path: &[&'a str]) -> Option<&'a str> {
+    match path {
+        // These counters are a field of the engine's `Queue`.
+        ["inspect", "activity", ..] => Some("queue"),
+        _ => path.first().copied(),
     }
 }
 

@@ -8,9 +8,9 @@ use tanda_model::{
 };
 
 use crate::leader::deferred::{DIVERTED, UNDECIDED};
+use crate::leader::inspect::activity::jobs::Jobs;
+use crate::leader::inspect::activity::{Activity, Meters};
 use crate::leader::queue::Queue;
-use crate::leader::queue::activity::jobs::Jobs;
-use crate::leader::queue::activity::{Activity, Meters};
 use crate::state::queue::entries::Slot;
 
 /// The counters of the broker. Each event of a queue is also counted here, so that the totals

@@ -25,7 +25,7 @@ mod inspect;
 mod job_batches;
 mod kv;
 mod metrics;
-mod operations;
+
 pub(crate) mod paging;
 pub(crate) mod policy;
 mod pressure;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tanda_model::cluster::call::ByteLimit;
+use tanda_model::cluster::catalog::ByteLimit;
 use tanda_model::manage::quotas::QuotaStatus;
 use tanda_model::{
     Limit, PublishError, Quota, QuotaExceeded, QuotaTable, Resource, Subject, Usage,

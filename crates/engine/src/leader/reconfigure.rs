@@ -10,12 +10,12 @@ use tanda_model::{Millis, ReplyTo};
 
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
+use crate::leader::inspect::activity::costs::CostWatch;
+use crate::leader::inspect::activity::key_matches::KeyMatches;
 use crate::leader::policy::agenda::PolicyWalk;
 use crate::leader::policy::overlay::Overlay;
 use crate::leader::policy::set::{Matched, Object};
 use crate::leader::policy::{OBJECT_WORK, Policies};
-use crate::leader::queue::activity::costs::CostWatch;
-use crate::leader::queue::activity::key_matches::KeyMatches;
 use crate::leader::queue::tenants::TenantGate;
 use crate::leader::store::access::QueueParts;
 use crate::leader::store::dedup_keys::DedupKeys;

@@ -1,7 +1,7 @@
 //! Records of *orphans*: the dead letters that still waited when their queue was deleted.
 
 use bytes::Bytes;
-use tanda_model::cluster::call::{Address, Letter, Message};
+use tanda_model::dead_letter::letter::{Address, Letter, Message};
 use tanda_model::{DeadLetterReason, Form, MessageId, Millis, QueueId, ReplayError, VhostId};
 
 use super::reader::{Reader, decode_form};

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use tanda_model::ThrottleSpec;
-use tanda_model::cluster::call::Ask;
-use tanda_model::cluster::throttle::{HistoryCursor, ThrottleId};
+use tanda_model::cluster::throttle::{Ask, HistoryCursor, ThrottleId};
 
 use super::entry::{Ownership, Throttle};
 use super::registry::Throttles;

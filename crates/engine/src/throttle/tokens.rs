@@ -4,8 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::cluster::allotment::{Allotment, AllotmentAsk};
-use tanda_model::cluster::call::{CallKind, Grant, TokenRequest};
-use tanda_model::cluster::throttle::{AllotmentRequest, GrantRequest, NextJob};
+use tanda_model::cluster::call::CallKind;
+use tanda_model::cluster::throttle::{
+    AllotmentRequest, Grant, GrantRequest, NextJob, TokenRequest,
+};
 use tanda_model::{GroupId, KeyPart, Millis, ThrottleLimit};
 
 use super::allotments::Allotments;

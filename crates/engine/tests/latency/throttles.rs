@@ -3,8 +3,8 @@
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng;
 use tanda_model::cluster::allotment::AllotmentAsk;
-use tanda_model::cluster::call::{Ask, CallKind, Return, ReturnKind, TokenRequest};
-use tanda_model::cluster::throttle::{AllotmentRequest, GrantRequest};
+use tanda_model::cluster::call::{CallKind, Return, ReturnKind};
+use tanda_model::cluster::throttle::{AllotmentRequest, Ask, GrantRequest, TokenRequest};
 use tanda_model::{
     AdminReply, Call, EngineConfig, GroupId, GroupReply, GroupRequest, LeaseMode, Millis,
     QueueRequest, Request, SubId, SubRequest, ThrottleSpec,

@@ -1,7 +1,8 @@
 //! Bound API keys and the runtime configuration of virtual hosts, in snapshots, logs and copies.
 
 use tanda_model::admin::admin_call::{CreateBoundApiKey, OpenVhost};
-use tanda_model::cluster::call::{Call, CallKind, Order, Shared, SharedConfig};
+use tanda_model::cluster::call::{Call, CallKind, Order};
+use tanda_model::cluster::catalog::{Shared, SharedConfig};
 use tanda_model::{
     AdminCall, AdminReply, AdminRequest, ApiKeyHash, ConfigChange, ConfigRequest, ConfigScope,
     GroupRequest, NewApiKey, ReplyTo, Request, VhostId,

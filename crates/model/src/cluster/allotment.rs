@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::ThrottleLimit;
-use crate::cluster::call::Ask;
+use crate::cluster::throttle::Ask;
 
 /// Begins, renews or ends the allotment of one bucket.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

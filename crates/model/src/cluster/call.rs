@@ -7,15 +7,16 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::allotment::Allotment;
+use crate::cluster::catalog::{
+    ByteLimit, CatalogChanges, SettingsReport, Shared, SharedConfig, Survey, config_bytes,
+};
 use crate::cluster::copy::{CopyChunk, CopyRequest};
 use crate::cluster::throttle::{
-    AllotmentRequest, GrantRequest, HistoryChunk, HistoryCursor, ThrottleId,
+    AllotmentRequest, Grant, GrantRequest, HistoryChunk, HistoryCursor, ThrottleId,
 };
+use crate::dead_letter::letter::{Arrival, Letter, Message};
 use crate::dead_letter::relay::{LetterBatch, Outcome, RouteVersion};
-use crate::{
-    ConfigChange, DeadLetterReason, Form, GroupId, KeyPart, MessageId, Millis, ParameterKey,
-    QueueId, Subject, ThrottleSpec, VhostId,
-};
+use crate::{GroupId, Millis, QueueId, Subject};
 
 /// A request from one engine to another.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -104,17 +105,6 @@ impl CallKind {
             None
         }
     }
-}
-
-/// The current settings of some queues of a data group.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct SettingsReport {
-    /// The reporting group.
-    pub group: GroupId,
-    /// The index in that group's log. A delayed report has a lower one.
-    pub as_of: u64,
-    /// Each queue with its settings.
-    pub queues: Vec<(QueueId, crate::settings::QueueDefinition)>,
 }
 
 /// A command from the meta group to a data group.
@@ -212,197 +202,8 @@ pub enum ReturnKind {
     Recalled(HistoryChunk),
 }
 
-/// The part of the catalog that data groups need.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Shared {
-    /// All virtual hosts.
-    pub vhosts: Vec<(VhostId, String)>,
-    /// Policies and the metadata of virtual hosts.
-    pub parameters: Vec<(ParameterKey, Bytes)>,
-    /// Empty.
-    pub retired: Vec<Retired>,
-    /// The quotas on stored bytes.
-    pub limits: Vec<ByteLimit>,
-    /// The throttles that other groups declare, each with its [`ThrottleSpec::signature`].
-    pub throttles: Vec<(String, Vec<KeyPart>)>,
-}
-
-/// The present values of everything that has changed since a group last confirmed its copy.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct CatalogChanges {
-    /// The new virtual hosts.
-    pub vhosts: Vec<(VhostId, String)>,
-    /// Policies and the metadata of virtual hosts; `None` for a removed one.
-    pub parameters: Vec<(ParameterKey, Option<Bytes>)>,
-    /// Entries of the runtime configuration.
-    pub config: Vec<ConfigChange>,
-    /// [`Shared::limits`], if a quota has changed.
-    pub limits: Option<Vec<ByteLimit>>,
-    /// [`Shared::throttles`], if a group's declarations have changed.
-    pub throttles: Option<Vec<(String, Vec<KeyPart>)>>,
-}
-
-/// The runtime configuration that a data group may lack.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SharedConfig {
-    /// Sorted by scope and key.
-    pub changes: Vec<ConfigChange>,
-    /// Whether `changes` has all entries, so that the group removes any others.
-    pub is_complete: bool,
-}
-
-/// A quota on stored bytes, and what the other groups use of it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ByteLimit {
-    /// Whose quota it is.
-    pub subject: Subject,
-    /// The limit in bytes.
-    pub max: u64,
-    /// The bytes that the other groups store.
-    pub elsewhere: u64,
-}
-
-/// A data group's report on its quota usage and queues.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Survey {
-    /// The bytes that the group stores for each subject of a quota.
-    pub stored_bytes: Vec<(Subject, u64)>,
-    /// Each queue, in order, and whether it is frozen.
-    pub queues: Option<Vec<(QueueId, bool)>>,
-    /// Higher than the id of any queue that the group has had.
-    pub next_id: u32,
-}
-
-/// A message that leaves its queue.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Letter {
-    /// The virtual host of the source queue.
-    pub vhost: VhostId,
-    /// The message.
-    pub message: Message,
-    /// Its destination.
-    pub address: Address,
-}
-
-/// The destination of a [`Letter`].
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Address {
-    /// A dead letter. Its content is as the source queue has it.
-    Exchange {
-        /// Why the message left its queue.
-        reason: DeadLetterReason,
-        /// The name of that queue.
-        source: String,
-        /// The dead-letter exchange.
-        exchange: String,
-        /// Replaces the message's routing key.
-        routing_key: Option<String>,
-        /// The source keeps the message until its target queues have stored it.
-        at_least_once: bool,
-    },
-    /// A redriven message. A dry run only checks that the queue exists.
-    Queue {
-        /// The target queue.
-        name: String,
-        /// Whether to skip storing the message.
-        is_dry_run: bool,
-    },
-}
-
-/// A message in transit between groups.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Message {
-    /// The id in `source`. A target detects duplicates by these two fields.
-    pub id: MessageId,
-    /// The queue that the message leaves.
-    pub source: QueueId,
-    /// The encoding of `content`.
-    pub form: Form,
-    /// The stored content.
-    pub content: Bytes,
-    /// The encoded attributes.
-    pub attributes: Bytes,
-    /// The fairness key.
-    pub key: String,
-    /// The weight of the fairness key.
-    pub weight: u32,
-    /// The priority.
-    pub priority: u8,
-    /// The time until the message is ready.
-    pub delay_ms: u64,
-    /// The message's own time to live.
-    pub ttl_ms: Option<u64>,
-}
-
-/// A message for some queues of one group.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Arrival {
-    /// The message.
-    pub message: Message,
-    /// Each queue, and whether the message has been in it before.
-    pub queues: Vec<(QueueId, bool)>,
-    /// The message is redriven, not dead-lettered.
-    pub is_redrive: bool,
-}
-
-/// A data group's exchange with the grantor of throttle tokens.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct TokenRequest {
-    /// The requesting group.
-    pub group: GroupId,
-    /// All throttles that the group's queues have, if the grantor may not know them.
-    pub declared: Option<Vec<ThrottleSpec>>,
-    /// Grants that have ended: the id, and the tokens used.
-    pub reports: Vec<(u64, u32)>,
-    /// The buckets for which the group needs tokens.
-    pub asks: Vec<Ask>,
-}
-
-/// A request for tokens from one bucket.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Ask {
-    /// The throttle's qualified name.
-    pub name: String,
-    /// The definition of the throttle's key.
-    pub key: Vec<KeyPart>,
-    /// The bucket is the one that messages without a key value share.
-    pub shared: bool,
-    /// The encoded key values that select the bucket.
-    pub values: Bytes,
-    /// The number of tokens wanted.
-    pub tokens: u32,
-}
-
-/// The answer to an [`Ask`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Grant {
-    /// The group may use these tokens.
-    Tokens {
-        /// Identifies the grant in [`TokenRequest::reports`].
-        id: u64,
-        /// The number of tokens.
-        count: u32,
-    },
-    /// The bucket has no capacity.
-    Wait {
-        /// The time after which to ask again.
-        ms: u64,
-    },
-    /// Tokens that exceed a limit, so only one job may use them.
-    AboveLimit {
-        /// As for `Tokens`.
-        id: u64,
-        /// The job's cost.
-        count: u32,
-    },
-    /// The job costs more than this limit, and other tenants use the bucket.
-    Busy(crate::ThrottleLimit),
-    /// The meta group has no memory for another bucket.
-    OutOfBuckets,
-}
-
 /// The memory of one entry of a list, besides its contents.
-const ENTRY_BYTES: usize = 128;
+pub(super) const ENTRY_BYTES: usize = 128;
 
 impl CallKind {
     /// The call that sends letters to the meta group.
@@ -525,27 +326,4 @@ impl Return {
             0
         }
     }
-}
-
-impl Shared {
-    fn weight_bytes(&self) -> usize {
-        let parameters = self.parameters.iter().map(|(_, value)| value.len());
-
-        let values = parameters.map(|len| len + ENTRY_BYTES);
-        self.vhosts.len() * ENTRY_BYTES + values.sum::<usize>()
-    }
-}
-
-impl CatalogChanges {
-    fn weight_bytes(&self) -> usize {
-        let values = self.parameters.iter().filter_map(|(_, it)| it.as_ref());
-        (self.vhosts.len() + self.parameters.len()) * ENTRY_BYTES
-            + values.map(Bytes::len).sum::<usize>()
-            + config_bytes(&self.config)
-    }
-}
-
-fn config_bytes(changes: &[ConfigChange]) -> usize {
-    let bytes = |it: &ConfigChange| it.key.len() + it.value.as_ref().map_or(0, String::len);
-    changes.iter().map(|it| bytes(it) + ENTRY_BYTES).sum()
 }

@@ -1,6 +1,7 @@
 //! Lets the simulator read and corrupt the calls between engines, which nodes only carry.
 
-use crate::cluster::call::{Address, Call, CallKind, Order};
+use crate::cluster::call::{Call, CallKind, Order};
+use crate::dead_letter::letter::Address;
 use crate::{Content, QueueId};
 
 /// The simulator's access to a call.

@@ -4,6 +4,7 @@ pub mod allotment;
 pub mod attach;
 pub mod call;
 pub mod call_probe;
+pub mod catalog;
 pub mod copy;
 pub mod faults;
 pub mod feature;

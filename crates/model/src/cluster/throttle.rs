@@ -4,8 +4,64 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::allotment::AllotmentAsk;
-use crate::cluster::call::TokenRequest;
-use crate::{GroupId, KeyPart, ThrottleLimit};
+
+use crate::{GroupId, KeyPart, ThrottleLimit, ThrottleSpec};
+
+/// A data group's exchange with the grantor of throttle tokens.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct TokenRequest {
+    /// The requesting group.
+    pub group: GroupId,
+    /// All throttles that the group's queues have, if the grantor may not know them.
+    pub declared: Option<Vec<ThrottleSpec>>,
+    /// Grants that have ended: the id, and the tokens used.
+    pub reports: Vec<(u64, u32)>,
+    /// The buckets for which the group needs tokens.
+    pub asks: Vec<Ask>,
+}
+
+/// A request for tokens from one bucket.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Ask {
+    /// The throttle's qualified name.
+    pub name: String,
+    /// The definition of the throttle's key.
+    pub key: Vec<KeyPart>,
+    /// The bucket is the one that messages without a key value share.
+    pub shared: bool,
+    /// The encoded key values that select the bucket.
+    pub values: Bytes,
+    /// The number of tokens wanted.
+    pub tokens: u32,
+}
+
+/// The answer to an [`Ask`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Grant {
+    /// The group may use these tokens.
+    Tokens {
+        /// Identifies the grant in [`TokenRequest::reports`].
+        id: u64,
+        /// The number of tokens.
+        count: u32,
+    },
+    /// The bucket has no capacity.
+    Wait {
+        /// The time after which to ask again.
+        ms: u64,
+    },
+    /// Tokens that exceed a limit, so only one job may use them.
+    AboveLimit {
+        /// As for `Tokens`.
+        id: u64,
+        /// The job's cost.
+        count: u32,
+    },
+    /// The job costs more than this limit, and other tenants use the bucket.
+    Busy(ThrottleLimit),
+    /// The meta group has no memory for another bucket.
+    OutOfBuckets,
+}
 
 /// A request for tokens, which the meta group may answer by handing over their throttle.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

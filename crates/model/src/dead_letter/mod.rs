@@ -2,6 +2,7 @@
 
 pub mod cause;
 pub(crate) mod error_pattern;
+pub mod letter;
 pub mod relay;
 pub mod x_death;
 

@@ -7,6 +7,7 @@ mod conflicts;
 mod definition;
 mod effective;
 mod fairness_mark;
+mod fila;
 mod imported;
 pub(crate) mod key_text;
 mod key_value;

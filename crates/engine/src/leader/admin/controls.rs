@@ -12,8 +12,8 @@ use tanda_model::{Millis, QueueNotFound, ReplyTo, TopologyCode, TopologyError};
 
 use super::validate::DURATION_MS_MAX;
 use crate::leader::context::Cx;
+use crate::leader::inspect::activity::Activity;
 use crate::leader::queue::Queue;
-use crate::leader::queue::activity::Activity;
 use crate::leader::queue::tenants::{TenantGate, TenantLimits};
 use crate::leader::store::QueueStore;
 use crate::record::control::{Control, Pause};

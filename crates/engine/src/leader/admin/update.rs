@@ -1,6 +1,7 @@
 //! Changes the settings of a queue, after the script host has checked new scripts.
 
-use tanda_model::cluster::call::{ReturnKind, SettingsReport};
+use tanda_model::cluster::call::ReturnKind;
+use tanda_model::cluster::catalog::SettingsReport;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::settings::ChangeSettings;
 use tanda_model::settings::{Changes, QueueDefinition, Resolver, Setting, SettingError, Source};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tanda_model::cluster::call::Arrival;
+use tanda_model::dead_letter::letter::Arrival;
 use tanda_model::dead_letter::relay::{Obstacle, Outcome};
 use tanda_model::manage::browse::Load;
 use tanda_model::{DeadLetterProblem, Overflow};

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use tanda_model::cluster::call::{Arrival, Message};
+use tanda_model::dead_letter::letter::{Arrival, Message};
 use tanda_model::dead_letter::relay::{LetterBatchStamp, LetterOptions, Obstacle, Outcome, Wait};
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::Load;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tanda_model::cluster::call::Message;
+use tanda_model::dead_letter::letter::Message;
 use tanda_model::dead_letter::relay::{LetterOptions, Outcome};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{Content, DeadLetterFate, DeadLetterProblem, DepartureReason, MessageId};

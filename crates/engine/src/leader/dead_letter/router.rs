@@ -1,7 +1,7 @@
 //! Finds the target queues of a letter. With groups, the meta group does this for all.
 
-use tanda_model::cluster::call::{Address, Arrival, Letter, Message};
 use tanda_model::content::claims::claimed_weight;
+use tanda_model::dead_letter::letter::{Address, Arrival, Letter, Message};
 use tanda_model::dead_letter::relay::{LetterOptions, Obstacle, Outcome, RouteVersion};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{Content, DeadLetterProblem, VhostId};

@@ -24,10 +24,10 @@ use crate::leader::groups::moves::balance::Balancer;
 use crate::leader::inspect::catalog::CatalogQueries;
 use crate::leader::inspect::consumers::ConsumerQueries;
 use crate::leader::inspect::listing::QueueWalk;
+use crate::leader::inspect::operations::{Operation, SliceResult, Work};
 use crate::leader::inspect::routes::RouteQueries;
 use crate::leader::inspect::throttles::BucketWalk;
 use crate::leader::inspect::work::WorkQueries;
-use crate::leader::operations::{Operation, SliceResult, Work};
 use crate::leader::script::AfterCheck;
 use crate::leader::throttle::namespace;
 

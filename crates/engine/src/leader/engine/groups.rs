@@ -1,8 +1,9 @@
 //! Dispatches calls between groups, and their results.
 
-use tanda_model::cluster::call::{Call, CallKind, Letter, Order, Return, ReturnKind};
+use tanda_model::cluster::call::{Call, CallKind, Order, Return, ReturnKind};
 use tanda_model::cluster::copy::{CopyChunk, CopyRequest};
 use tanda_model::cluster::group::QueuePlacement;
+use tanda_model::dead_letter::letter::Letter;
 use tanda_model::dead_letter::relay::{LetterBatch, RouteVersion};
 use tanda_model::{CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Millis, ReplyTo};
 

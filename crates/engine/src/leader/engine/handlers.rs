@@ -43,7 +43,7 @@ handlers! {
     departure_sender = crate::leader::groups::dead_letters::departures::DepartureSender(
         core; calls, departures
     );
-    explainer = crate::leader::operations::explain::Explainer(
+    explainer = crate::leader::inspect::operations::explain::Explainer(
         core; inbound, routes
     );
     graces = crate::leader::attach::graces::Graces(core; grace);
@@ -54,10 +54,10 @@ handlers! {
     job_batch_runner = crate::leader::job_batches::runner::JobBatchRunner(
         core; inbound, calls, operations
     );
-    operation_runner = crate::leader::operations::OperationRunner(
+    operation_runner = crate::leader::inspect::operations::OperationRunner(
         core; inbound, routes
     );
-    operation_starter = crate::leader::operations::start::OperationStarter(core; operations);
+    operation_starter = crate::leader::inspect::operations::start::OperationStarter(core; operations);
     kv = crate::leader::kv::Kv(core; routes, watches);
     locator = crate::leader::groups::placement::locate::Locator(core; calls, directory);
     message_importer = crate::leader::enqueue::import::MessageImporter(core; inbound);

@@ -5,7 +5,7 @@ use tanda_model::content::due_time::DueTime;
 use tanda_model::ids::QueueIndex;
 
 use crate::leader::core::LeaderCore;
-use crate::leader::queue::activity::timing::TimingWatch;
+use crate::leader::inspect::activity::timing::TimingWatch;
 use crate::leader::queue::incoming::Incoming;
 
 /// The later of a new message's delay and its `due-header`.

@@ -14,7 +14,7 @@ use super::open_record::SharedBody;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::delivery::trim::Trimmer;
-use crate::leader::queue::activity::key_matches::KeyMatches;
+use crate::leader::inspect::activity::key_matches::KeyMatches;
 use crate::leader::queue::incoming::{Incoming, MessageKeys, Origin};
 use crate::leader::queue::ordering::debounce::Successor;
 use crate::leader::store::RECORD_BYTES;

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::cluster::call::{Call, CallKind, Letter, Order, ReturnKind};
+use tanda_model::cluster::call::{Call, CallKind, Order, ReturnKind};
 use tanda_model::cluster::throttle::HistoryCursor;
+use tanda_model::dead_letter::letter::Letter;
 use tanda_model::dead_letter::relay::LetterBatch;
 use tanda_model::{CALLS, Event, GroupId, GroupReply, Lsn, Millis, QueueId};
 
@@ -11,7 +12,7 @@ use super::dead_letters::departures::SentLetterBatch;
 use super::dead_letters::receipts::ReceiptCheck;
 use super::dead_letters::relay::Recipients;
 use crate::leader::context::Cx;
-use crate::leader::operations::Operation;
+use crate::leader::inspect::operations::Operation;
 use crate::record::job_batch::JobBatchNumber;
 use crate::record::orphan::Orphan;
 

@@ -7,9 +7,9 @@ use tanda_model::cost::{CostFaults, CostReport, CostTurn};
 
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
+use crate::leader::inspect::activity::costs::CostWatch;
+use crate::leader::inspect::activity::jobs::Jobs;
 use crate::leader::queue::Queue;
-use crate::leader::queue::activity::costs::CostWatch;
-use crate::leader::queue::activity::jobs::Jobs;
 use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::throttle::wanted::{BucketFinder, Subject};
 use crate::throttle::availability::Availability;

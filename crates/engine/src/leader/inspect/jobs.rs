@@ -7,10 +7,10 @@ use tanda_model::manage::controls::CONTROLLED_KEY_BYTES_MAX;
 use tanda_model::manage::outcomes::{JobCounts, JobReport, Outcomes, RunningJob, Wait};
 use tanda_model::{MessageId, Millis};
 
+use crate::leader::inspect::activity::Activity;
+use crate::leader::inspect::activity::jobs::{Jobs, due_since};
+use crate::leader::inspect::activity::key_matches::KeyMatches;
 use crate::leader::queue::Queue;
-use crate::leader::queue::activity::Activity;
-use crate::leader::queue::activity::jobs::{Jobs, due_since};
-use crate::leader::queue::activity::key_matches::KeyMatches;
 use crate::leader::queue::lanes::oldest::Subset;
 use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::queue::leases::Lease;

@@ -1,5 +1,10 @@
-//! Read-only views of the leader: statistics, listings, explanations and invariant checks.
+//! What operators see and ask of the leader. No delivery depends on it.
+//!
+//! [`activity`] has the counters that a queue keeps for them, and [`operations`] their requests
+//! that run in slices. The other modules are read-only views: statistics, listings, explanations
+//! and invariant checks.
 
+pub(crate) mod activity;
 pub(crate) mod catalog;
 pub(crate) mod consistency;
 pub(crate) mod consumers;
@@ -17,6 +22,7 @@ pub(crate) mod listing;
 pub(crate) mod metrics;
 pub(crate) mod move_size;
 mod named_jobs;
+pub(crate) mod operations;
 pub(crate) mod routes;
 pub(crate) mod sample_changes;
 mod sampler;

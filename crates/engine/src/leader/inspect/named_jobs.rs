@@ -11,8 +11,8 @@ use tanda_model::manage::work::SampleNamedJobs;
 
 use super::key_lookup::KeyLookup;
 use crate::leader::core::LeaderCore;
+use crate::leader::inspect::activity::job_types::JobTypes;
 use crate::leader::queue::Queue;
-use crate::leader::queue::activity::job_types::JobTypes;
 
 /// The cost of a lookup with a short key, in the units of a slice's budget.
 const LOOKUP_COST: usize = 4;

@@ -5,8 +5,8 @@ use tanda_model::manage::shares::{LaneDemand, ShareReport};
 
 use super::costs::QueueCosts;
 use crate::leader::core::LeaderCore;
+use crate::leader::inspect::activity::jobs::Jobs;
 use crate::leader::queue::Queue;
-use crate::leader::queue::activity::jobs::Jobs;
 use crate::leader::queue::tenants::TenantLimits;
 use crate::leader::throttle::wanted::{BucketFinder, Scratch};
 

@@ -7,8 +7,8 @@ use tanda_model::Millis;
 use tanda_model::manage::times::TenantRow;
 
 use super::jobs::{ready_since, shortened};
+use crate::leader::inspect::activity::jobs::{Jobs, due_since};
 use crate::leader::queue::Queue;
-use crate::leader::queue::activity::jobs::{Jobs, due_since};
 
 /// The lanes whose sizes are compared, and the largest of them, which get a row.
 const COMPARED_LANES_MAX: u32 = 262_144;

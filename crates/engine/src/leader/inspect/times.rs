@@ -8,9 +8,9 @@ use tanda_model::{LeaseMode, Millis};
 use super::jobs::shortened;
 use super::tenant_rows::TenantCount;
 use crate::leader::consumers::Consumers;
+use crate::leader::inspect::activity::job_types::JobTypes;
+use crate::leader::inspect::activity::jobs::Jobs;
 use crate::leader::queue::Queue;
-use crate::leader::queue::activity::job_types::JobTypes;
-use crate::leader::queue::activity::jobs::Jobs;
 use crate::leader::queue::tenants::ack_pattern::Acks;
 
 /// The leases that one report visits.

@@ -19,11 +19,11 @@ use super::throttle_faults::ThrottleCheck;
 use super::times::TimeReports;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
+use crate::leader::inspect::activity::Activity;
+use crate::leader::inspect::activity::costs::CostWatch;
+use crate::leader::inspect::activity::failures::FailureWatch;
+use crate::leader::inspect::activity::timing::TimingWatch;
 use crate::leader::queue::Queue;
-use crate::leader::queue::activity::Activity;
-use crate::leader::queue::activity::costs::CostWatch;
-use crate::leader::queue::activity::failures::FailureWatch;
-use crate::leader::queue::activity::timing::TimingWatch;
 use crate::record::queue::DEAD_LETTER_SUFFIX;
 
 /// The cost of a lane in a demand, in the units of [`SLICE_BUDGET`].

@@ -5,7 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use tanda_model::cluster::call::{CallKind, Letter, ReturnKind};
+use tanda_model::cluster::call::{CallKind, ReturnKind};
+use tanda_model::dead_letter::letter::Letter;
 use tanda_model::dead_letter::relay::{LetterBatch, LetterOptions, Outcome};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{DeadLetterProblem, GroupId};

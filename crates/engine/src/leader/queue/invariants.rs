@@ -3,10 +3,10 @@
 use tanda_model::Ordering;
 
 use super::Queue;
-use super::activity::job_types::JobTypes;
 use super::retention::expiry;
 use super::tenants::TenantLimits;
 use super::throttled::waking;
+use crate::leader::inspect::activity::job_types::JobTypes;
 use crate::state::queue::entries::{Flags, Location};
 
 pub(crate) fn assert_all(queue: &Queue) {

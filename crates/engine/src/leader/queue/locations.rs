@@ -6,7 +6,6 @@
 use tanda_model::{FrameLimit, MessageId, Millis, Ordering};
 
 use super::Queue;
-use super::activity::job_types::JobTypes;
 use super::dead_letters::waiter::{LetterKind, Waiter, WaiterState};
 use super::lanes::picks::Taken;
 use super::lanes::returned::is_pageable;
@@ -15,6 +14,7 @@ use super::pages::sweep::KEY_BYTES_MAX;
 use super::retention::expiry::ExpiryLocation;
 use super::scripts::hooks::{Failing, next_try};
 use super::scripts::parking::NextTry;
+use crate::leader::inspect::activity::job_types::JobTypes;
 use crate::leader::x_death::death::Reason;
 use crate::state::queue::entries::{Entry, Flags, Location, NIL, Slot};
 

@@ -4,8 +4,6 @@ use tanda_base::collections::{IncrementalMap, ShrinkIfSparse};
 use tanda_model::Millis;
 
 use super::Queue;
-use super::activity::job_types::JobTypes;
-use super::activity::jobs::Jobs;
 use super::behind_due::BehindDue;
 use super::browse::windows::Windows;
 use super::consumers::turns::Turns;
@@ -19,6 +17,8 @@ use super::retention::expiry::Expiry;
 use super::retention::limits::BodyLens;
 use super::scripts::parking::Parking;
 use super::throttled::Throttled;
+use crate::leader::inspect::activity::job_types::JobTypes;
+use crate::leader::inspect::activity::jobs::Jobs;
 use crate::state::lazy::{Seed, part};
 use crate::state::queue::entries::{NIL, Slot};
 

@@ -4,7 +4,6 @@
 //! Each folder holds one part of the queue. [`Queue`] itself does only what involves several
 //! parts: it moves messages between them, and adds up their counts, deadlines and memory.
 
-pub(crate) mod activity;
 mod behind_due;
 pub(crate) mod browse;
 pub(crate) mod consumers;
@@ -32,7 +31,6 @@ use tanda_base::collections::IncrementalMap;
 use tanda_model::settings::QueueSettings;
 use tanda_model::{EngineConfig, Lsn, Millis};
 
-use self::activity::Activity;
 use self::behind_due::BehindDue;
 use self::browse::windows::Windows;
 use self::consumers::QueueConsumers;
@@ -52,6 +50,7 @@ use self::scripts::parking::Parking;
 use self::throttled::Throttled;
 use crate::ContentRead;
 use crate::leader::context::Cx;
+use crate::leader::inspect::activity::Activity;
 use crate::state::lazy::{Lazy, Seed};
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Flags, Location, Slot};

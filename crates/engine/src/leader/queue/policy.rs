@@ -6,11 +6,11 @@ use tanda_model::settings::{PolicyValues, QueueSettings, Resolver};
 use tanda_model::{AppliedPolicy, Defaults, Millis, Ordering, Overflow, ThrottleSpec};
 
 use super::Queue;
-use super::activity::job_types::JobTypes;
-use super::activity::timing::TimingWatch;
 use super::dead_letters::rules::DeadLetterRules;
 use super::lanes::oldest::Subset;
 use super::retention::limits::BodyLens;
+use crate::leader::inspect::activity::job_types::JobTypes;
+use crate::leader::inspect::activity::timing::TimingWatch;
 use crate::leader::policy::overlay::Overlay;
 use crate::state::queue::entries::Slot;
 

@@ -7,7 +7,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::schedule::{Miss, MissCause, NAME_HEADER, Progress, TIME_HEADER};
 
 use crate::leader::context::Cx;
-use crate::leader::queue::activity::Activity;
+use crate::leader::inspect::activity::Activity;
 use crate::leader::store::QueueStore;
 use crate::leader::store::schedules::ScheduleLog;
 

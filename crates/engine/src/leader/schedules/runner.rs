@@ -12,7 +12,7 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
 use crate::leader::enqueue::writer::Writer;
-use crate::leader::queue::activity::Activity;
+use crate::leader::inspect::activity::Activity;
 use crate::leader::store::ledgers::Ledgers;
 use crate::record::Kind;
 use crate::record::image::{begin_counted, finish_counted};

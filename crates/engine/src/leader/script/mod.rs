@@ -35,8 +35,8 @@ use tanda_model::{
 use self::updates::WaitingUpdates;
 use crate::leader::context::Cx;
 use crate::leader::deferred::DeferredReplies;
-use crate::leader::operations::Operation;
-use crate::leader::operations::candidates::{Candidate, Candidates};
+use crate::leader::inspect::operations::Operation;
+use crate::leader::inspect::operations::candidates::{Candidate, Candidates};
 use crate::leader::queue::scripts::hooks::{Failing, Hooks, ScriptCalls, UnscriptedPublish};
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Slot;

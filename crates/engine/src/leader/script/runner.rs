@@ -11,8 +11,8 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::enqueue::Inbound;
-use crate::leader::operations::Operation;
-use crate::leader::operations::redrive::{FinishedRun, Redriver};
+use crate::leader::inspect::operations::Operation;
+use crate::leader::inspect::operations::redrive::{FinishedRun, Redriver};
 
 /// Queues served per step.
 const STEP_QUEUES: usize = 64;

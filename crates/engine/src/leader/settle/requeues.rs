@@ -5,7 +5,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::policy::delayed_retry::RequeueCause;
 
 use crate::leader::context::Cx;
-use crate::leader::queue::activity::timing::TimingWatch;
+use crate::leader::inspect::activity::timing::TimingWatch;
 use crate::leader::queue::leases::LEASE_MS_MAX;
 use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::store::QueueStore;

@@ -5,8 +5,8 @@ use tanda_model::manage::monitor::Counter;
 use tanda_model::{DeadLetterReason, DeliveryBatch, Limit, PublishError};
 
 use super::QueueStore;
+use crate::leader::inspect::activity::job_types::JobTypes;
 use crate::leader::queue::Queue;
-use crate::leader::queue::activity::job_types::JobTypes;
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::queue::pages::residency::Residency;
 use crate::leader::quota::PlannedBytes;

@@ -8,7 +8,7 @@ use super::QueueStore;
 use super::messages::Messages;
 use super::recorder::Recorder;
 use crate::leader::context::Cx;
-use crate::leader::queue::activity::Activity;
+use crate::leader::inspect::activity::Activity;
 use crate::record::dedup_key::KeyImage;
 use crate::record::image::{begin_counted, finish_counted};
 use crate::record::{Kind, POSITIONS_MAX};

@@ -7,7 +7,7 @@ use tanda_model::{DepartureReason, PublishError, PublishResult};
 use super::QueueStore;
 use super::accounting::Accounting;
 use crate::leader::context::Cx;
-use crate::leader::queue::activity::Activity;
+use crate::leader::inspect::activity::Activity;
 use crate::record::ledger;
 use crate::state::messages::MessageChange;
 use crate::state::queue::ledger::LedgerChange;

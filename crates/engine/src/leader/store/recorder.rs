@@ -7,8 +7,8 @@ use tanda_model::{DeadLetterReason, DeliveryBatch, MessageId};
 
 use super::QueueStore;
 use crate::leader::history::Tenant;
+use crate::leader::inspect::activity::Activity;
 use crate::leader::queue::Queue;
-use crate::leader::queue::activity::Activity;
 use crate::leader::queue::leases::error_text;
 use crate::state::queue::entries::Slot;
 

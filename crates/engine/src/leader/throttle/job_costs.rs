@@ -8,7 +8,7 @@ use super::above_limit::{AboveLimit, SetAside};
 use super::admit::ThrottleGate;
 use super::bucket_users::BucketUsers;
 use super::wanted::{Scratch, Wanted};
-use crate::leader::queue::activity::costs::{CostWatch, DeliveredCost};
+use crate::leader::inspect::activity::costs::{CostWatch, DeliveredCost};
 use crate::leader::queue::throttled::list_turns::ListTurn;
 use crate::state::queue::entries::Slot;
 use crate::throttle::availability::Availability;

@@ -10,8 +10,8 @@ use tanda_model::{Content, Form, KeyKind, KeyPart, Lsn, MissingThrottleKey};
 
 use crate::ContentRead;
 use crate::leader::context::Cx;
+use crate::leader::inspect::activity::key_matches::KeyMatches;
 use crate::leader::queue::Queue;
-use crate::leader::queue::activity::key_matches::KeyMatches;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::queue::throttled::BucketRef;
 use crate::state::queue::entries::{Entry, Flags, Slot};

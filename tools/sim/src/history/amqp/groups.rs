@@ -1,6 +1,7 @@
 //! Records what the checks need to know of the traffic between groups.
 
-use tanda_model::cluster::call::{Address, Call, Return, ReturnKind};
+use tanda_model::cluster::call::{Call, Return, ReturnKind};
+use tanda_model::dead_letter::letter::Address;
 use tanda_model::{
     AdminReply, CallProbe, ConnId, Content, Event, GroupReply, PublishBatch, ReplyTo,
 };

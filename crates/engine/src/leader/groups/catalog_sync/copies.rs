@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use tanda_model::cluster::call::{ByteLimit, CatalogChanges, Order, Shared, SharedConfig};
+use tanda_model::cluster::call::Order;
+use tanda_model::cluster::catalog::{ByteLimit, CatalogChanges, Shared, SharedConfig};
 use tanda_model::{GroupId, ParameterKey, VhostId};
 
 use super::sharing::Sharing;

@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_model::cluster::call::{
-    CallKind, CatalogChanges, Return, ReturnKind, Shared, SharedConfig, Survey,
-};
+use tanda_model::cluster::call::{CallKind, Return, ReturnKind};
+use tanda_model::cluster::catalog::{CatalogChanges, Shared, SharedConfig, Survey};
 use tanda_model::{ConfigChange, GroupId, GroupReply, ParameterKey, ReplyTo};
 use tanda_routing::TopologyRecord;
 

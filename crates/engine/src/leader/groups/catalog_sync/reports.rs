@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::cluster::call::{CallKind, ReturnKind, SettingsReport};
+use tanda_model::cluster::call::{CallKind, ReturnKind};
+use tanda_model::cluster::catalog::SettingsReport;
 use tanda_model::{GroupId, Millis, QueueId};
 
 use crate::leader::context::Cx;

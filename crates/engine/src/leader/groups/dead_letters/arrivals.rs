@@ -1,6 +1,6 @@
 //! Stores the letters that the meta group has routed to this group's queues.
 
-use tanda_model::cluster::call::Arrival;
+use tanda_model::dead_letter::letter::Arrival;
 use tanda_model::dead_letter::relay::{LetterBatch, Outcome};
 
 use crate::leader::context::Cx;

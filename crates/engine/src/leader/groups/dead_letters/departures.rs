@@ -3,7 +3,8 @@
 //! A letter is first logged as waiting, so that it is never delivered again here, and is removed
 //! once its targets have it. A queue has one batch in flight.
 
-use tanda_model::cluster::call::{CallKind, Letter, ReturnKind};
+use tanda_model::cluster::call::{CallKind, ReturnKind};
+use tanda_model::dead_letter::letter::Letter;
 use tanda_model::dead_letter::relay::{LetterBatch, LetterBatchStamp, LetterOptions};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{GroupId, QueueId};
@@ -15,7 +16,7 @@ use crate::leader::dead_letter::departures::{
 use crate::leader::dead_letter::paired::PairedMove;
 use crate::leader::dead_letter::source::Source;
 use crate::leader::groups::calls::{CallPurpose, Calls};
-use crate::leader::operations::{Operation, Work};
+use crate::leader::inspect::operations::{Operation, Work};
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiting::{Attempt, Waiting};
 use crate::leader::store::QueueStore;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tanda_model::GroupId;
-use tanda_model::cluster::call::{Arrival, Letter};
+use tanda_model::dead_letter::letter::{Arrival, Letter};
 use tanda_model::dead_letter::relay::{LetterBatch, Outcome, RouteVersion};
 
 use super::arrivals::Arrivals;

@@ -5,7 +5,8 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use tanda_model::cluster::call::{Letter, ReturnKind};
+use tanda_model::cluster::call::ReturnKind;
+use tanda_model::dead_letter::letter::Letter;
 use tanda_model::dead_letter::relay::{LetterBatch, LetterOptions, Outcome};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{

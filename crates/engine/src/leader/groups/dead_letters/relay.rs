@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::cluster::call::{Arrival, Return, ReturnKind};
+use tanda_model::cluster::call::{Return, ReturnKind};
+use tanda_model::dead_letter::letter::Arrival;
 use tanda_model::dead_letter::relay::Outcome;
 use tanda_model::{GroupReply, QueueId, ReplyTo};
 

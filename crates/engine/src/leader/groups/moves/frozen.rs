@@ -20,7 +20,7 @@ use crate::leader::enqueue::Inbound;
 use crate::leader::groups::calls::Calls;
 use crate::leader::groups::placement::directory::{Directory, Placements};
 use crate::leader::inspect::move_size::exceeds;
-use crate::leader::operations::Operation;
+use crate::leader::inspect::operations::Operation;
 use crate::leader::policy::Policies;
 use crate::leader::queue::Queue;
 use crate::leader::queue::scripts::hooks::Hooks;

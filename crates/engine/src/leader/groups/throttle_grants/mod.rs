@@ -9,8 +9,8 @@ mod turn;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::cluster::call::{Ask, CallKind, Grant, ReturnKind};
-use tanda_model::cluster::throttle::GrantRequest;
+use tanda_model::cluster::call::{CallKind, ReturnKind};
+use tanda_model::cluster::throttle::{Ask, Grant, GrantRequest};
 use tanda_model::{GroupId, KeyPart, Lsn, Millis, ThrottleLimit, ThrottleSpec};
 
 use self::allotter::Demands;

@@ -3,12 +3,12 @@
 //! Another group may build the dead letter, even after its queue was deleted, so the letter must
 //! say all that it needs.
 
-use tanda_model::cluster::call::{Address, Letter, Message};
 use tanda_model::content::claims::{
     Claims, carried_priority, claimed_key, claimed_weight, with_claims,
 };
 use tanda_model::content::{bcc, put_attributes};
 use tanda_model::dead_letter::cause::StoredCause;
+use tanda_model::dead_letter::letter::{Address, Letter, Message};
 use tanda_model::dead_letter::relay::{LetterOptions, Obstacle, Outcome};
 use tanda_model::{Content, DeadLetterProblem, Form, Millis};
 

@@ -3,8 +3,8 @@
 use tanda_model::policy::delayed_retry::{DelayedRetry, RequeueCause};
 use tanda_model::{Backoff, Millis, RetryPolicy, SettleItem, Settlement, Span};
 
+use crate::leader::inspect::activity::Activity;
 use crate::leader::queue::Queue;
-use crate::leader::queue::activity::Activity;
 use crate::state::queue::entries::Slot;
 
 /// A queue without a retry backoff retries a message this often without a delay.

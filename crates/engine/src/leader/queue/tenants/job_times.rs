@@ -141,7 +141,7 @@ impl JobTimes {
         self.open.len() + self.ended.len()
     }
 
-    pub(super) fn running_since(&self, slot: Slot) -> Option<Millis> {
+    pub(crate) fn running_since(&self, slot: Slot) -> Option<Millis> {
         let (consumer, number) = self.open.get(&slot)?;
         self.workers.get(consumer)?.running_since(*number)
     }

@@ -71,7 +71,7 @@ impl Tenants {
     }
 
     /// With time fairness: when a leased job began to run; `None` while it waits in a buffer.
-    pub(super) fn running_since(&self, slot: Slot) -> Option<Millis> {
+    pub(crate) fn running_since(&self, slot: Slot) -> Option<Millis> {
         self.ranking.as_ref()?.times.running_since(slot)
     }
 

@@ -10,8 +10,8 @@ use tanda_model::{MessageId, Millis, SettleItem, Settlement};
 
 use super::concurrency::Operation;
 use super::worker::{End, Worker};
+use crate::leader::inspect::activity::tally::JobEnd;
 use crate::leader::queue::Queue;
-use crate::leader::queue::activity::tally::JobEnd;
 use crate::leader::queue::leases::Holder;
 use crate::state::queue::entries::Slot;
 

@@ -72,7 +72,7 @@ impl Worker {
         }
     }
 
-    pub(super) fn running_since(&self, number: usize) -> Option<Millis> {
+    pub(crate) fn running_since(&self, number: usize) -> Option<Millis> {
         let position = self.position_of(number);
         let start = *self.starts.get(position)?;
         Some(start.max(self.open.get(position)?.earliest_start))

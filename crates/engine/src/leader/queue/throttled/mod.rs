@@ -275,7 +275,7 @@ impl Throttled {
             .copied()
     }
 
-    pub(super) fn is_woken(&self, lane: u32, slot: Slot) -> bool {
+    pub(crate) fn is_woken(&self, lane: u32, slot: Slot) -> bool {
         self.woken_from(lane, slot).is_some()
     }
 

@@ -8,7 +8,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::{ForgetTenant, Forgotten, Reply};
 
 use crate::leader::context::Cx;
-use crate::leader::queue::activity::Activity;
+use crate::leader::inspect::activity::Activity;
 use crate::leader::store::QueueStore;
 use crate::leader::store::dedup_keys::DedupKeys;
 use crate::leader::store::job_batches::JobBatchLog;

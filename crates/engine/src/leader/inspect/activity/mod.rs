@@ -23,7 +23,7 @@ use self::key_matches::KeyMatches;
 use self::returned::ReturnedJobs;
 use self::timing::TimingWatch;
 use self::trend::{Level, Trend};
-use super::Queue;
+use crate::leader::queue::Queue;
 
 /// A meter for each [`Counter`] that has had an event. Most queues use three of them.
 #[derive(Debug, Default)]

@@ -20,8 +20,8 @@ pub(crate) mod start;
 mod stay;
 mod taker;
 
-use tanda_model::cluster::call::Letter;
 use tanda_model::cluster::group::CALLS;
+use tanda_model::dead_letter::letter::Letter;
 use tanda_model::dead_letter::relay::LetterBatch;
 use tanda_model::manage::browse::BrowseError;
 use tanda_model::manage::import::RestoreError;

@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 
 use tanda_model::DeadLetterProblem;
-use tanda_model::cluster::call::{Letter, ReturnKind};
+use tanda_model::cluster::call::ReturnKind;
+use tanda_model::dead_letter::letter::Letter;
 use tanda_model::dead_letter::relay::{LetterBatch, LetterOptions, Outcome};
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::{Load, Skip};

@@ -6,7 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use tanda_model::cluster::call::{Arrival, ReturnKind};
+use tanda_model::cluster::call::ReturnKind;
+use tanda_model::dead_letter::letter::Arrival;
 use tanda_model::dead_letter::relay::LetterOptions;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::{
