@@ -43,7 +43,7 @@ PREVIOUS_COMMIT := 176ecb0d
 PREVIOUS ?= target/releases/$(PREVIOUS_COMMIT)/tanda
 
 test-upgrade: clients $(PREVIOUS) ## upgrade three nodes under load from the previous release; PREVIOUS names a ready binary
-	TANDA_PREVIOUS="$(abspath $(PREVIOUS))" $(call long_test,cluster::upgrade::a_cluster)
+	TANDA_PREVIOUS="$(abspath $(PREVIOUS))" $(call long_test,cluster::upgrade::a_cluster a_cluster_that_runs_unfinalized)
 
 target/releases/%/tanda:
 	CARGO="$(CARGO)" tests/build-release.sh $* $@
