@@ -104,8 +104,8 @@ pub struct Loss {
     /// The most messages that the queue would lose in this way.
     pub messages: u64,
     /// The most messages that would be discarded as a result, here or in the queues that the dead
-    /// letters reach. Absent before release 0.1.3.
-    pub discarded: Option<u64>,
+    /// letters reach.
+    pub discarded: u64,
     /// False if the loss depends on later events, such as messages that stay unconsumed.
     pub immediate: bool,
     /// The exchange that would receive the messages.
@@ -117,14 +117,4 @@ pub struct Loss {
     pub operator_policy: Option<String>,
     /// The loss in one sentence.
     pub description: String,
-}
-
-impl Loss {
-    /// `discarded`, or for an earlier release what its other fields imply.
-    #[must_use]
-    pub fn discarded_max(&self) -> u64 {
-        let has_target = self.dead_letter_exchange.is_some() || self.dead_letter_queue.is_some();
-        self.discarded
-            .unwrap_or(if has_target { 0 } else { self.messages })
-    }
 }

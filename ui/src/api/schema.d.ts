@@ -8257,7 +8257,7 @@ export interface components {
             dead_letter_exchange: string | null;
             dead_letter_queue: string | null;
             description: string;
-            discarded: number | null;
+            discarded: number;
             immediate: boolean;
             key: string;
             messages: number;

@@ -63,7 +63,7 @@ impl Precheck<'_> {
 }
 
 fn warnings(found: &PolicyDryRun) -> Vec<String> {
-    let mut losses = found.losses.iter().filter(|it| it.discarded_max() > 0);
+    let mut losses = found.losses.iter().filter(|it| it.discarded > 0);
     let shown = losses.by_ref().take(WARNINGS_MAX);
     let mut warnings: Vec<_> = shown.map(|it| it.description.clone()).collect();
     if let more @ 1.. = losses.count() {

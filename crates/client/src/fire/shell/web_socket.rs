@@ -11,7 +11,6 @@ use futures_sink::Sink;
 use tanda_wire::firemq::frame::{LENGTH_BYTES, PREAMBLE};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
-use tokio_tungstenite::tungstenite::error::{ProtocolError, SubProtocolError};
 use tokio_tungstenite::tungstenite::http::header::{HeaderValue, SEC_WEBSOCKET_PROTOCOL};
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{Error, Message};
@@ -32,13 +31,7 @@ impl<D: Dial> Dial for WebDial<D> {
     type Stream = WebStream<D::Stream>;
 
     async fn dial(&mut self) -> io::Result<Self::Stream> {
-        let socket = match self.open(Some(HeaderValue::from_static("firemq.v1"))).await {
-            // Release 0.1.0 of the broker selects no subprotocol.
-            Err(Error::Protocol(ProtocolError::SecWebSocketSubProtocolError(
-                SubProtocolError::NoSubProtocol,
-            ))) => self.open(None).await,
-            opened => opened,
-        };
+        let socket = self.open().await;
         Ok(WebStream {
             socket: Box::pin(socket.map_err(io_error)?),
             preamble_left: PREAMBLE.len(),
@@ -49,19 +42,15 @@ impl<D: Dial> Dial for WebDial<D> {
 }
 
 impl<D: Dial> WebDial<D> {
-    async fn open(
-        &mut self,
-        subprotocol: Option<HeaderValue>,
-    ) -> Result<WebSocketStream<D::Stream>, Error> {
+    async fn open(&mut self) -> Result<WebSocketStream<D::Stream>, Error> {
         let stream = self.below.dial().await?;
         let bytes_max = Some(ConnectionConfig::default().frame_bytes_max as usize);
         let config = WebSocketConfig::default()
             .max_message_size(bytes_max)
             .max_frame_size(bytes_max);
         let mut request = self.url.as_str().into_client_request()?;
-        if let Some(name) = subprotocol {
-            request.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, name);
-        }
+        let name = HeaderValue::from_static("firemq.v1");
+        request.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, name);
         let opening = client_async_with_config(request, stream, Some(config));
         Ok(Box::pin(opening).await?.0)
     }

@@ -182,8 +182,8 @@ impl Outlook {
         let mut discarding = BTreeSet::new();
         for (index, stage) in self.stages.into_iter().enumerate() {
             for mut loss in stage.losses(client, &vhost).await? {
-                let is_new = loss.discarded_max() > 0
-                    && discarding.insert((loss.queue.clone(), loss.key.clone()));
+                let is_new =
+                    loss.discarded > 0 && discarding.insert((loss.queue.clone(), loss.key.clone()));
                 if index == 0 {
                     all.push(loss);
                 } else if is_new {

@@ -80,7 +80,7 @@ impl Steps {
         (self.postponed, self.updates) = take(&mut self.updates).into_iter().partition(is_losing);
         for loss in losses
             .iter_mut()
-            .filter(|it| it.immediate && it.discarded_max() == 0)
+            .filter(|it| it.immediate && it.discarded == 0)
         {
             let updates = self.postponed.iter().filter(|it| it.vhost == loss.vhost);
             if updates
@@ -88,7 +88,7 @@ impl Steps {
                 .nth(1)
                 .is_some()
             {
-                loss.discarded = Some(loss.messages);
+                loss.discarded = loss.messages;
                 loss.description.push_str(
                     "; they may be discarded if they reach a queue that is updated later",
                 );

@@ -60,7 +60,7 @@ impl QueueChange<'_> {
         // Another target is a loss only if it does not keep the dead letters.
         if losses.is_empty() {
             let loss = self.follow(forecast, self.other_target()).await?;
-            losses.extend(loss.filter(|it| it.discarded_max() > 0));
+            losses.extend(loss.filter(|it| it.discarded > 0));
         }
         Ok(losses)
     }
@@ -320,7 +320,7 @@ impl QueueChange<'_> {
             queue: self.queue.name.clone(),
             key: cause.key.to_owned(),
             messages: cause.messages,
-            discarded: Some(fate.discarded),
+            discarded: fate.discarded,
             immediate: cause.is_immediate,
             dead_letter_exchange: exchange,
             dead_letter_queue: queue,
