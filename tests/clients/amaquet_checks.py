@@ -39,10 +39,11 @@ def fails(code, action, *arguments, **named):
 
 
 def tanda(*arguments, stdin=None):
-    """A command of the command line over Fila or FireMQ."""
+    """A command of the command line."""
     environment = {
         **os.environ,
         "TANDA_ADDR": f"127.0.0.1:{os.environ['FILA']}",
+        "TANDA_HTTP": f"127.0.0.1:{os.environ['HTTP']}",
         "TANDA_FIREMQ": f"fire://127.0.0.1:{os.environ['FIREMQ']}",
     }
     ran = subprocess.run(

@@ -22,7 +22,7 @@ pub struct CreateKey {
     pub vhost: Field<Option<String>>,
 }
 
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Grant {
     /// `produce`, `consume` or `admin`.
     pub kind: String,

@@ -9,9 +9,9 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_pars
 use tanda_runtime::config::{self, ConfigErrors, Kind, Loaded, OPTIONS, OptionSpec, Sources};
 
 use crate::{
-    connect::variables,
+    connect::{is_in_image, variables},
     help::first_sentence,
-    image::{self, config_files, volume},
+    image::{config_files, volume},
 };
 
 /// Read if it exists and no other file is specified.
@@ -63,7 +63,7 @@ impl ConfigArgs {
     pub(crate) fn load_with_notes(&self) -> Result<(Loaded, Vec<String>), ConfigArgsError> {
         let sources = self.read_sources()?;
         let mut loaded = config::load(&sources).map_err(ConfigArgsError::ConfigErrors)?;
-        if image::is_in_image() {
+        if is_in_image() {
             volume::choose(&mut loaded, &sources.rabbitmq_environment)
                 .map_err(ConfigArgsError::Volume)?;
         }

@@ -6,9 +6,8 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use tanda_api::{
     Field,
-    key::{ApiKey, CreateKey, CreatedKey, Grant},
+    key::{ApiKey, CreateKey, CreatedKey},
 };
-use tanda_client::admin::{Admin, ApiKeyExpiry, ApiKeyInfo, CreatedApiKey, Permission};
 
 use crate::{
     args::verb::{Create, Object},
@@ -96,7 +95,7 @@ pub(crate) async fn run(command: KeyCommand, mut target: Target) -> Result<(), F
 /// Whether an unexpired key has this name and the virtual host of the command.
 async fn exists(target: &mut Target, name: &str) -> Result<bool, Failure> {
     let (vhost, now_ms) = (target.take_vhost(), timestamps::now_ms());
-    let mut keys = read_keys(target, None).await?;
+    let mut keys = read_keys(target).await?;
     keys.retain(|it| it.expires_at_ms.is_none_or(|at_ms| at_ms > now_ms));
     Ok(keys.iter().any(|it| it.name == name && it.vhost == vhost))
 }
@@ -108,39 +107,34 @@ async fn create(args: CreateArgs, mut target: Target) -> Result<(), Failure> {
                     host, use --grant 'produce:*,consume:*,admin:*'";
         return Err(Failure::Usage(text.to_owned()));
     }
-    let expiry = expiry(args.expires_in, timestamps::now_ms())?;
-    // A key in the environment takes precedence over a user there, as for the other key commands.
-    let has_key = !target.login.is_given() && target.key_or_token()?.is_some();
-    let (created, granted) = if vhost.is_some() || target.has_url() || target.is_user() && !has_key
-    {
-        let created = create_over_http(&target, &args, expiry, vhost.clone());
-        (created.await?, Ok(()))
-    } else {
-        let admin = target.admin().await?;
-        let created = admin
-            .create_api_key(&args.name, expiry, args.superadmin)
-            .await;
-        let action = format!("create the key {:?}", args.name);
-        let created = created.map_err(|error| Failure::request(action, &error))?;
-        let granted = grant(&admin, &created, &args.grant.concat()).await;
-        (created, granted)
+    let expires_at_ms = expiry(args.expires_in, timestamps::now_ms())?;
+    let granted = args.grant.concat();
+    let request = CreateKey {
+        name: Field::Valid(args.name.clone()),
+        is_superadmin: Field::Valid(args.superadmin),
+        expires_at_ms: Field::Valid(expires_at_ms),
+        grants: Field::Valid(granted.clone()),
+        vhost: Field::Valid(vhost.clone()),
     };
+    let created: CreatedKey = decode(&target.http()?.ask(KEYS_PATH, &request).await?)?;
     let id = &created.key_id;
     let key = json!({
         "key_id": id,
         "name": args.name,
         "key": created.key,
-        "expires_at_ms": expires_at_ms(expiry),
-        "is_superadmin": created.is_superadmin,
+        "expires_at_ms": expires_at_ms,
+        "is_superadmin": args.superadmin,
     });
     let document = with_vhost(key, vhost.as_deref());
     done(target.json, &document, &created.key)?;
-    let may = if created.is_superadmin {
+    let may = if args.superadmin {
         "is a superadmin key".to_owned()
+    } else if granted.is_empty() {
+        "has no grants yet".to_owned()
     } else {
-        may(&args.grant.concat(), granted.is_ok())
+        format!("grants {}", grants(&granted))
     };
-    let expires = expires_at_ms(expiry).map_or_else(
+    let expires = expires_at_ms.map_or_else(
         || "never expires".to_owned(),
         |at| format!("expires {}", timestamps::utc(at)),
     );
@@ -151,84 +145,30 @@ async fn create(args: CreateArgs, mut target: Target) -> Result<(), Failure> {
         args.name,
         bound.unwrap_or_default(),
     ));
-    granted
+    Ok(())
 }
 
-/// Fila's frames have no field for a password or a virtual host.
-async fn create_over_http(
-    target: &Target,
-    args: &CreateArgs,
-    expiry: ApiKeyExpiry,
-    vhost: Option<String>,
-) -> Result<CreatedApiKey, Failure> {
-    let grants = args.grant.iter().flatten().map(api_grant);
-    let request = CreateKey {
-        name: Field::Valid(args.name.clone()),
-        is_superadmin: Field::Valid(args.superadmin),
-        expires_at_ms: Field::Valid(expires_at_ms(expiry)),
-        grants: Field::Valid(grants.collect()),
-        vhost: Field::Valid(vhost),
-    };
-    let api = target.http()?;
-    let created: CreatedKey = decode(&api.ask(KEYS_PATH, &request).await?)?;
-    Ok(CreatedApiKey {
-        key_id: created.key_id,
-        key: created.key,
-        is_superadmin: args.superadmin,
-    })
-}
-
-/// Sets the grants in a separate request. The key exists even if this fails.
-async fn grant(
-    admin: &Admin,
-    created: &CreatedApiKey,
-    permissions: &[Permission],
-) -> Result<(), Failure> {
-    if permissions.is_empty() {
-        return Ok(());
-    }
-    let id = &created.key_id;
-    admin.set_acl(id, permissions).await.map_err(|error| {
-        let action = format!("set the grants of the new key {id} (try `tanda acl update {id}`)");
-        Failure::request(action, &error)
-    })
-}
-
-fn may(permissions: &[Permission], is_granted: bool) -> String {
-    if permissions.is_empty() || !is_granted {
-        return "has no grants yet".to_owned();
-    }
-    format!("grants {}", grants(permissions))
-}
-
-fn expiry(after: Option<Duration>, now_ms: u64) -> Result<ApiKeyExpiry, Failure> {
+fn expiry(after: Option<Duration>, now_ms: u64) -> Result<Option<u64>, Failure> {
     let Some(after) = after else {
-        return Ok(ApiKeyExpiry::Never);
+        return Ok(None);
     };
     let after_ms = u64::try_from(after.as_millis()).unwrap_or(u64::MAX);
     match now_ms.checked_add(after_ms) {
-        Some(at_ms) if after_ms > 0 => Ok(ApiKeyExpiry::AtMs(at_ms)),
+        Some(at_ms) if after_ms > 0 => Ok(Some(at_ms)),
         Some(_) | None => Err(Failure::Usage(
             "--expires-in must be above zero and must not overflow the clock".to_owned(),
         )),
     }
 }
 
-const fn expires_at_ms(expiry: ApiKeyExpiry) -> Option<u64> {
-    match expiry {
-        ApiKeyExpiry::Never => None,
-        ApiKeyExpiry::AtMs(at_ms) => Some(at_ms),
-    }
-}
-
 async fn list(selection: Selection, mut target: Target) -> Result<(), Failure> {
-    let keys = read_keys(&mut target, None).await?;
+    let keys = read_keys(&mut target).await?;
     listing(&keys, timestamps::now_ms(), as_json).print(&selection, target.json)
 }
 
 async fn show(args: IdArgs, mut target: Target) -> Result<(), Failure> {
     let name = args.id.as_str();
-    let keys = read_keys(&mut target, Some(name)).await?;
+    let keys = read_keys(&mut target).await?;
     let key = keys.into_iter().find(|it| it.key_id == name);
     let key = key.ok_or_else(|| Object::new("key", name).missing())?;
     let grants = key
@@ -239,46 +179,11 @@ async fn show(args: IdArgs, mut target: Target) -> Result<(), Failure> {
     listing(&[key], timestamps::now_ms(), |it| json!(it)).show(&grants, target.json)
 }
 
-/// Prefers the HTTP API, because Fila's list has no virtual hosts. Over Fila, only the key with the
-/// ID `detailed` has its grants.
-async fn read_keys(target: &mut Target, detailed: Option<&str>) -> Result<Vec<ApiKey>, Failure> {
-    if let Some((api, vhost)) = target.http_if_available().await? {
-        let response = api.read(KEYS_PATH).await;
-        // HTTP prefers a user in the environment, who may have fewer permissions than the key.
-        if response.is_ok() || vhost.is_some() || target.has_url() || target.login.is_given() {
-            let mut keys: Vec<ApiKey> = decode(&response?)?;
-            keys.retain(|it| vhost.is_none() || it.vhost == vhost);
-            return Ok(keys);
-        }
-    }
-    let admin = target.admin().await?;
-    let failed = |error| Failure::request("list the keys", &error);
-    let keys = admin.list_api_keys().await.map_err(failed)?;
-    let mut keys: Vec<_> = keys.into_iter().map(listed).collect();
-    if let Some(key) = keys.iter_mut().find(|it| Some(&*it.key_id) == detailed) {
-        let acl = admin.acl(&key.key_id).await.map_err(failed)?;
-        key.grants = acl.permissions.iter().map(api_grant).collect();
-    }
+async fn read_keys(target: &mut Target) -> Result<Vec<ApiKey>, Failure> {
+    let vhost = target.take_vhost();
+    let mut keys: Vec<ApiKey> = decode(&target.http()?.read(KEYS_PATH).await?)?;
+    keys.retain(|it| vhost.is_none() || it.vhost == vhost);
     Ok(keys)
-}
-
-fn api_grant(permission: &Permission) -> Grant {
-    Grant {
-        kind: permission.kind.name().to_owned(),
-        pattern: permission.pattern.clone(),
-    }
-}
-
-fn listed(key: ApiKeyInfo) -> ApiKey {
-    ApiKey {
-        key_id: key.key_id,
-        name: key.name,
-        created_at_ms: key.created_at_ms,
-        expires_at_ms: expires_at_ms(key.expiry),
-        is_superadmin: key.is_superadmin,
-        grants: Vec::new(),
-        vhost: None,
-    }
 }
 
 fn as_json(key: &ApiKey) -> Value {
@@ -328,15 +233,8 @@ fn listing(keys: &[ApiKey], now_ms: u64, json: fn(&ApiKey) -> Value) -> Listing 
 
 async fn revoke(args: IdArgs, target: Target) -> Result<(), Failure> {
     let id = args.id;
-    if target.has_url() {
-        target
-            .http()?
-            .delete(&format!("{KEYS_PATH}/{}", segment(&id)))
-            .await?;
-    } else {
-        let revoked = target.admin().await?.revoke_api_key(&id).await;
-        revoked.map_err(|error| Failure::request(format!("revoke the key {id:?}"), &error))?;
-    }
+    let path = format!("{KEYS_PATH}/{}", segment(&id));
+    target.http()?.delete(&path).await?;
     let document = json!({"key_id": id, "revoked": true});
     let sentence = format!("revoked the key {}", printable(id.as_bytes()));
     done(target.json, &document, &sentence)
@@ -349,27 +247,26 @@ mod tests {
 
     #[test]
     fn expiry_is_relative_to_now() {
-        assert_eq!(expiry(None, 5).unwrap(), ApiKeyExpiry::Never);
+        assert_eq!(expiry(None, 5).unwrap(), None);
         let second = Duration::from_secs(1);
-        assert_eq!(expiry(Some(second), 5).unwrap(), ApiKeyExpiry::AtMs(1_005));
+        assert_eq!(expiry(Some(second), 5).unwrap(), Some(1_005));
         assert!(expiry(Some(Duration::ZERO), 5).is_err());
         assert!(expiry(Some(second), u64::MAX).is_err());
     }
 
     #[test]
     fn expired_keys_are_marked() {
-        let key = |name: &str, expiry| ApiKeyInfo {
+        let key = |name: &str, expires_at_ms| ApiKey {
             key_id: "1".to_owned(),
             name: name.to_owned(),
-            created_at_ms: 0,
-            expiry,
+            expires_at_ms,
             is_superadmin: name == "root",
+            created_at_ms: 0,
+            grants: Vec::new(),
+            vhost: None,
         };
-        let keys = [
-            key("root", ApiKeyExpiry::Never),
-            key("old", ApiKeyExpiry::AtMs(1_000)),
-        ];
-        let text = listing(&keys.map(listed), 1_000, as_json)
+        let keys = [key("root", None), key("old", Some(1_000))];
+        let text = listing(&keys, 1_000, as_json)
             .table(&Selection::default())
             .unwrap()
             .lines()

@@ -21,9 +21,8 @@ use tokio::{
 
 use crate::{
     args::config_args::ConfigArgs,
-    connect::{Protocol, Target, TargetArgs, decode},
+    connect::{Protocol, Target, TargetArgs, decode, is_in_image},
     failure::Failure,
-    image::is_in_image,
     output::done,
     text::note,
 };

@@ -10,4 +10,6 @@ pub(crate) mod token_file;
 pub(crate) use http_client::{
     HttpAddress, HttpClient, KeepAlive, UpgradeDial, decode, queue_path, refusal, segment,
 };
-pub(crate) use target::{Guard, Protocol, Target, TargetArgs, WhenLost, variable, variables};
+pub(crate) use target::{
+    Guard, Protocol, Target, TargetArgs, WhenLost, is_in_image, variable, variables,
+};

@@ -119,7 +119,7 @@ const HINTS: &[(ErrorCode, &str)] = &[
     (
         ErrorCode::InvalidConfigValue,
         "one of the values is invalid, or the broker has reached its limit for objects of this \
-         kind. A policy may also override the setting; with --url, the broker gives the reason",
+         kind",
     ),
     (
         ErrorCode::ImmutableSetting,

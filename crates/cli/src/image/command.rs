@@ -4,8 +4,7 @@ use std::{env, ffi::OsString, path::Path};
 
 use tanda_text::{escape_controls, redact_url};
 
-use super::is_in_image;
-use crate::failure::Failure;
+use crate::{connect::is_in_image, failure::Failure};
 
 const SERVER: &str = "rabbitmq-server";
 

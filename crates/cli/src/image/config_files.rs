@@ -10,8 +10,7 @@ use tanda_runtime::{
     host::platform::memory_bytes,
 };
 
-use super::is_in_image;
-use crate::connect::variables;
+use crate::connect::{is_in_image, variables};
 
 const DIR: &str = "/etc/rabbitmq";
 

@@ -4,10 +4,3 @@
 pub(crate) mod command;
 pub(crate) mod config_files;
 pub(crate) mod volume;
-
-use crate::connect::variable;
-
-/// Only the Dockerfile sets this variable.
-pub(crate) fn is_in_image() -> bool {
-    variable("TANDA_IMAGE").is_some_and(|it| tanda_text::parse_bool(&it) == Some(true))
-}

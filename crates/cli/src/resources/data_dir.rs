@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use tanda_runtime::recovery::repair::{AbsentQueue, Inspection, RepairError};
 
 use crate::{
-    connect::credentials::UnusedKeyArgs,
+    connect::{credentials::UnusedKeyArgs, is_in_image},
     failure::Failure,
-    image::{config_files, is_in_image, volume},
+    image::{config_files, volume},
 };
 
 const DATA_DIR_ENV: &str = "TANDA_DATA_DIR";

@@ -125,7 +125,11 @@ impl Effective {
             return;
         }
         if initial > max && (has_max || given.contains_key(&Setting::RetryBackoff)) {
-            warn_of_cap(max);
+            note(format_args!(
+                "warning: --retry-max is below --retry-initial, and limits an exponential backoff \
+                 to {}",
+                durations::exact(max)
+            ));
         } else if initial == max
             && has_initial
             && !has_max
@@ -180,11 +184,4 @@ impl Effective {
             .get(setting.name())
             .map_or(&Value::Null, |it| &it.value)
     }
-}
-
-pub(crate) fn warn_of_cap(max_ms: u64) {
-    note(format_args!(
-        "warning: --retry-max is below --retry-initial, and limits an exponential backoff to {}",
-        durations::exact(max_ms)
-    ));
 }

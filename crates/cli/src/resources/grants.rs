@@ -1,7 +1,7 @@
 //! The grants of an API key.
 
-use serde_json::{Value, json};
-use tanda_client::admin::{Permission, PermissionKind};
+use serde_json::json;
+use tanda_api::key::Grant;
 
 use crate::{
     connect::{Target, segment},
@@ -12,7 +12,7 @@ use crate::{
 
 pub(crate) const KEYS_PATH: &str = "/api/tanda/keys";
 
-pub(crate) type Grants = Vec<Permission>;
+pub(crate) type Grants = Vec<Grant>;
 
 /// Parses `produce:a,consume:b`. A comma that is not followed by a kind is part of the pattern.
 pub(crate) fn parse_grants(text: &str) -> Result<Grants, String> {
@@ -32,14 +32,13 @@ pub(crate) fn parse_grants(text: &str) -> Result<Grants, String> {
 }
 
 /// Parses `produce:orders.*`.
-fn parse_grant(text: &str) -> Result<Permission, String> {
-    let kind = |name: &str| {
-        let kind = PermissionKind::from_name(&name.to_ascii_lowercase());
-        (!matches!(kind, PermissionKind::Other(_))).then_some(kind)
-    };
+fn parse_grant(text: &str) -> Result<Grant, String> {
     text.split_once(':')
-        .filter(|(_, pattern)| !pattern.is_empty())
-        .and_then(|(name, pattern)| Some(Permission::new(kind(name)?, pattern)))
+        .map(|(kind, pattern)| Grant {
+            kind: kind.to_ascii_lowercase(),
+            pattern: pattern.to_owned(),
+        })
+        .filter(|it| matches!(&*it.kind, "produce" | "consume" | "admin") && !it.pattern.is_empty())
         .ok_or_else(|| {
             "expected produce, consume or admin, a colon and a queue name pattern, like \
              consume:orders.*"
@@ -48,25 +47,17 @@ fn parse_grant(text: &str) -> Result<Permission, String> {
 }
 
 /// "produce:a, consume:b".
-pub(crate) fn grants(permissions: &[Permission]) -> String {
-    let grant = |it: &Permission| format!("{}:{}", it.kind.name(), it.pattern);
+pub(crate) fn grants(permissions: &[Grant]) -> String {
+    let grant = |it: &Grant| format!("{}:{}", it.kind, it.pattern);
     let grants: Vec<String> = permissions.iter().map(grant).collect();
     printable(grants.join(", ").as_bytes())
 }
 
 pub(crate) async fn set(id: String, permissions: Grants, target: Target) -> Result<(), Failure> {
-    let listed = permissions.iter().map(grant_json).collect::<Value>();
-    if target.has_url() {
-        let path = format!("{KEYS_PATH}/{}/grants", segment(&id));
-        target
-            .http()?
-            .put(&path, &json!({"grants": listed}))
-            .await?;
-    } else {
-        let set = target.admin().await?.set_acl(&id, &permissions).await;
-        set.map_err(|error| Failure::request(format!("set the grants of the key {id:?}"), &error))?;
-    }
-    let document = json!({"key_id": id, "grants": listed});
+    let path = format!("{KEYS_PATH}/{}/grants", segment(&id));
+    let body = json!({"grants": permissions});
+    target.http()?.put(&path, &body).await?;
+    let document = json!({"key_id": id, "grants": permissions});
     let may = match permissions.as_slice() {
         [] => "nothing".to_owned(),
         permissions => grants(permissions),
@@ -75,20 +66,14 @@ pub(crate) async fn set(id: String, permissions: Grants, target: Target) -> Resu
     done(target.json, &document, &sentence)
 }
 
-pub(crate) fn grant_json(permission: &Permission) -> Value {
-    json!({"kind": permission.kind.name(), "pattern": permission.pattern})
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_grant_is_a_kind_and_a_pattern() {
-        assert_eq!(
-            parse_grant("consume:a:b.*"),
-            Ok(Permission::new(PermissionKind::Consume, "a:b.*"))
-        );
+        let Grant { kind, pattern } = parse_grant("consume:a:b.*").unwrap();
+        assert_eq!([kind, pattern], ["consume", "a:b.*"]);
         for text in ["", "consume", "consume:", "read:a", ":a"] {
             assert!(parse_grant(text).is_err(), "{text}");
         }

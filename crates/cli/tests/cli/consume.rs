@@ -14,8 +14,8 @@ fn a_peek_uses_no_attempt_over_http_or_fila() {
     let broker = Broker::start();
     broker.ok("queue create q --max-attempts 1");
     broker.ok("send q --header h=v --tenant k a b c");
-    let only_fila = format!("--addr {}", broker.address("fila"));
-    let [over_http, over_fila] = ["", &only_fila].map(|flags| {
+    let throttled = "--throttle t=100/1s";
+    let [over_http, over_fila] = ["", throttled].map(|flags| {
         let out = broker.ok(&format!("consume q --count 2 --json {flags}"));
         let untimed = |line| {
             let mut message: serde_json::Value = serde_json::from_str(line).unwrap();
@@ -39,12 +39,9 @@ fn a_peek_over_fila_does_not_reach_the_delivery_limit() {
     let broker = Broker::start();
     broker.ok("queue declare q --arg x-delivery-limit=0");
     broker.ok("send q a");
-    let peek = format!(
-        "consume q --count 1 --raw --addr {}",
-        broker.address("fila")
-    );
+    let peek = "consume q --count 1 --raw --throttle t=100/1s";
     for _ in 0..2 {
-        assert_eq!(broker.ok(&peek), "a\n");
+        assert_eq!(broker.ok(peek), "a\n");
     }
 }
 

@@ -51,11 +51,11 @@ impl Dist {
 
     fn send_and_receive(&self, broker: &Broker, binary: &str) {
         let received = self.shell(&format!(
-            "export TANDA_ADDR={}
+            "export TANDA_URL={}
              {binary} queue create jobs >&2
              {binary} send jobs hello --quiet
              {binary} consume jobs --ack --count 1",
-            broker.addr
+            broker.http
         ));
         assert!(received.ends_with(" hello\n"), "{received}");
     }

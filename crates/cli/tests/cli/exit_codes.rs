@@ -54,9 +54,9 @@ fn wrong_usage_is_2_and_names_the_value() {
 #[test]
 fn an_unreachable_broker_exits_1_and_names_the_address() {
     for line in [
-        "queue list --addr 127.0.0.1:1",
+        "config list --addr 127.0.0.1:1",
         "--addr 127.0.0.1:1 send q x",
-        "consume q --addr 127.0.0.1:1",
+        "consume q --ack --addr 127.0.0.1:1",
         "health --http http://127.0.0.1:1",
         "queue explain q --http 127.0.0.1:1",
     ] {
@@ -74,7 +74,7 @@ fn an_unreachable_broker_exits_1_and_names_the_address() {
 fn the_wrong_listener_exits_1() {
     let broker = Broker::start();
     let fila = broker.http.trim_start_matches("http://");
-    let ran = alone(&format!("queue list --addr {fila}"));
+    let ran = alone(&format!("config list --addr {fila}"));
     assert_eq!(ran.code, 1, "{ran:?}");
     let ran = alone(&format!("health --http {}", broker.addr));
     assert_eq!(ran.code, 1, "{ran:?}");

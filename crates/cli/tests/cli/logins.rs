@@ -127,7 +127,7 @@ fn unsupported_login_flags_are_rejected_without_showing_passwords() {
         ),
         ("vhost list --http http://anna:s3cret", 2, "port"),
         ("exchange declare x --firemq fire://anna:s3cret", 2, "port"),
-        ("queue list --addr anna:s3cret@127.0.0.1:1", 2, "HOST:PORT"),
+        ("config list --addr anna:s3cret@127.0.0.1:1", 2, "HOST:PORT"),
         ("send q x --user anna --password s3cret", 2, "only API keys"),
         ("send q x --vhost shop", 2, "fila.vhost"),
         ("amaquet server.ping --vhost shop", 2, "amaquet.vhost"),
@@ -167,7 +167,7 @@ fn top_shows_the_virtual_host_that_is_named() {
 fn the_addresses_that_the_server_listens_on_serve_the_cli() {
     let broker = Broker::start();
     for (line, variable, listener, scheme) in [
-        ("queue list", "TANDA_FILA", "fila", "fila://"),
+        ("config list", "TANDA_FILA", "fila", "fila://"),
         ("vhost list", "TANDA_HTTP", "http", "http://"),
         ("exchange declare x", "TANDA_FIREMQ", "firemq", "fire://"),
         (

@@ -28,6 +28,29 @@ const OFFLINE: [&str; 7] = [
     "cluster force-recover",
 ];
 
+/// The starts of the command lines that work without the HTTP API.
+const WITHOUT_HTTP: [&str; 19] = [
+    "amaquet",
+    "bench",
+    "config create",
+    "config list",
+    "config set",
+    "config show",
+    "config update",
+    "consume q --ack",
+    "consume q --vhost",
+    "exchange bind",
+    "exchange create",
+    "exchange declare",
+    "exchange delete",
+    "exchange send",
+    "exchange listen",
+    "exchange unbind",
+    "send",
+    "throttle bucket",
+    "throttle show",
+];
+
 /// Arguments for commands whose usage line does not suffice, or that have several ways to connect.
 const ARGUMENTS: &[(&str, &[&str])] = &[
     ("acl update", &["1 admin:q"]),
@@ -94,6 +117,42 @@ fn no_command_uses_an_address_of_another_broker() {
         wrong.is_empty(),
         "add these to ARGUMENTS or OFFLINE: {wrong:#?}"
     );
+}
+
+#[test]
+fn a_command_that_needs_http_says_so_and_uses_no_other_address() {
+    let named = Mock::start();
+    // A bound socket that does not listen refuses connections.
+    let down = tokio::net::TcpSocket::new_v4().unwrap();
+    down.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let (fila, down) = (&named.address, down.local_addr().unwrap().to_string());
+    let directory = TempDir::new();
+    directory.write("1", "{}");
+    let (paths, mut wrong) = (command_paths(""), Vec::new());
+    let lines = paths.iter().flat_map(|it| command_lines(it));
+    for line in lines.filter(|line| !WITHOUT_HTTP.iter().any(|it| line.starts_with(it))) {
+        for (flags, variables, said) in [
+            (&["--addr", fila][..], &[][..], "is given; set TANDA_URL"),
+            (&[], &[("TANDA_ADDR", fila)], "is given; set TANDA_URL"),
+            (&[], &[("TANDA_FILA", fila)], "is given; set TANDA_URL"),
+            (
+                &[],
+                &[("TANDA_ADDR", fila), ("TANDA_HTTP", &down)],
+                "cannot reach",
+            ),
+        ] {
+            let mut command = tanda();
+            command.args(line.split_whitespace()).args(flags);
+            command.envs(variables.iter().copied());
+            command.current_dir(directory.path());
+            let ran = run(command, b"");
+            let is_told = ran.err.contains("HTTP API") && ran.err.contains(said);
+            if ran.code == 0 || !is_told || !named.take_requests().is_empty() {
+                wrong.push(format!("{line} {flags:?} {variables:?}: {}", ran.err));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
 #[test]

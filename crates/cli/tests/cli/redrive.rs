@@ -60,7 +60,5 @@ fn an_interrupt_cancels_a_redrive_and_a_crash_loses_nothing() {
     child.wait().unwrap();
     let left = depth(&broker, "q.dlq");
     assert_eq!(depth(&broker, "q") + left, 40);
-    let only_fila = format!("redrive q --addr {}", broker.address("fila"));
-    assert_eq!(broker.run(&format!("{only_fila} --dry-run")).code, 2);
-    assert_eq!(broker.json(&only_fila)["redriven"], left);
+    assert_eq!(broker.json("redrive q")["redriven"], left);
 }

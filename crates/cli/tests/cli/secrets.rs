@@ -35,7 +35,7 @@ fn ask(broker: &Broker, key: &str, line: &str) -> CommandOutput {
     let mut command = tanda();
     command
         .args(line.split_whitespace())
-        .args(["--addr", &broker.addr])
+        .args(["--addr", &broker.addr, "--http", &broker.http])
         .env("TANDA_API_KEY", key);
     run(command, b"")
 }

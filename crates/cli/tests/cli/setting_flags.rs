@@ -1,14 +1,9 @@
-//! Queue settings as flags, over HTTP and over Fila.
-
-use std::io::Write;
+//! Queue settings as flags.
 
 use serde_json::json;
 use tanda_test_support::TempDir;
 
-use super::{
-    broker::{Broker, run},
-    other_broker::serve,
-};
+use super::broker::{Broker, run};
 
 #[test]
 fn each_value_is_shown_with_its_source() {
@@ -90,62 +85,25 @@ fn a_command_warns_if_the_queue_will_discard_messages() {
 }
 
 #[test]
-fn released_flags_have_the_same_effect_over_fila() {
+fn earlier_names_of_flags_and_zero_values_are_accepted() {
     let (broker, directory) = (Broker::start(), TempDir::new());
     directory.write("a", "function on_enqueue() end function on_failure() end");
-    let tanda = |http: &str, line: &str| {
-        let mut command = broker.command(line);
-        if http != broker.http {
-            command.args(["--api-key-file", "/dev/stdin"]);
-        }
-        command
-            .env("TANDA_HTTP", http)
-            .current_dir(directory.path());
-        run(command, b"a-key-that-can-be-read-only-once")
-    };
-    let configs = |http: &str, name: &str| {
-        [
-            "create NAME --visibility-timeout 7s --ordering-key header:a,fairness-key \
-             --missing-ordering-key unordered --dedup-key headers --dedup-window 1h \
-             --max-attempts 7 --backoff fixed --backoff-initial 2s --backoff-max 9s \
-             --durability fast --reclaim-grace 0 --on-enqueue a --script-failure park \
-             --park-dead-letter-after 4",
-            "create NAME --if-absent",
-            "update NAME --backoff-initial 5m --backoff-max 1m",
-            "update NAME --max-attempts 0 --visibility-timeout 0s --remove-on-enqueue \
-             --on-failure a --unset backoff --durability committed --reclaim-grace 3s",
-        ]
-        .map(|line| {
-            let ran = tanda(http, &format!("queue {}", line.replace("NAME", name)));
-            assert_eq!(ran.code, 0, "{name}: {line}: {ran:?}");
-            broker.json(&format!("queue show {name}"))["config"].take()
-        })
-    };
-    let expected = configs(&broker.http, "http");
-    for (name, response, advice) in [
-        (
-            "old",
-            "404 No\r\n\r\n{\"error\":{\"code\":\"not_found\"}}",
-            "0.1.2",
-        ),
-        (
-            "mixed",
-            "409 No\r\n\r\n{\"error\":{\"code\":\"needs_finalize\"}}",
-            "finalize",
-        ),
-        (
-            "open",
-            "401 No\r\n\r\n{\"error\":{\"code\":\"unauthorized\"}}",
-            "API key",
-        ),
-        ("proxy", "403 No\r\n\r\n<html>", "--url"),
-        ("down", "", "cannot reach"),
+    for line in [
+        "create q --visibility-timeout 7s --ordering-key header:a,fairness-key \
+         --missing-ordering-key unordered --dedup-key headers --dedup-window 1h \
+         --max-attempts 7 --backoff fixed --backoff-initial 2s --backoff-max 9s \
+         --durability fast --reclaim-grace 0 --on-enqueue a --script-failure park \
+         --park-dead-letter-after 4",
+        "create q --if-absent",
+        "update q --max-attempts 0 --visibility-timeout 0s --remove-on-enqueue \
+         --on-failure a --unset backoff --durability committed --reclaim-grace 3s",
     ] {
-        let response = format!("HTTP/1.1 {response}");
-        let http = serve(move |mut client, _| client.write_all(response.as_bytes()));
-        assert_eq!(configs(&http, name), expected, "{name}");
-        let ran = tanda(&http, "queue create new --message-ttl 1s");
-        assert!(ran.code == 1 && ran.err.contains(advice), "{name}: {ran:?}");
+        let mut command = broker.command(&format!("queue {line}"));
+        command.current_dir(directory.path());
+        let ran = run(command, b"");
+        assert_eq!(ran.code, 0, "{line}: {ran:?}");
     }
-    assert_eq!(broker.run("queue show new").code, 3);
+    let settings = &broker.json("queue show q")["settings"];
+    assert_eq!(settings["max-attempts"]["value"], 3);
+    assert_eq!(settings["retry-max-ms"]["value"], 9000);
 }

@@ -41,10 +41,10 @@ fn fila_and_http_commands_use_tls() {
     let http = format!("--http https://{}", broker.address("http tls"));
     let amaquet = format!("--amaquet {}", broker.address("amaquet tls"));
     for line in [
-        format!("queue create q {fila} --ca ca.pem"),
+        format!("queue create q {http} --ca ca.pem"),
         format!("--ca ca.pem queue show q {fila} {http}"),
         format!("queue explain q --ca ca.pem {http}"),
-        format!("queue list {fila} --ca ca.pem --server-name localhost"),
+        format!("config list {fila} --ca ca.pem --server-name localhost"),
         format!("amaquet server.ping {amaquet} --ca ca.pem"),
         // The flag before the command has the lower precedence, so its address is checked.
         format!("{http} queue explain q --ca ca.pem {fila}"),
@@ -122,18 +122,18 @@ fn tls_errors_suggest_a_fix() {
     for (line, said) in [
         // A PEM file with a certificate other than the CA's.
         (
-            format!("queue list --addr {tls} --ca client.pem"),
+            format!("config list --addr {tls} --ca client.pem"),
             "--ca FILE",
         ),
         (
-            format!("queue list --addr {tls} --ca ca.pem --server-name other"),
+            format!("config list --addr {tls} --ca ca.pem --server-name other"),
             "--server-name",
         ),
         (
-            format!("queue list --addr {plain} --ca ca.pem"),
+            format!("config list --addr {plain} --ca ca.pem"),
             "does not speak TLS",
         ),
-        (format!("queue list --addr {tls}"), "--tls"),
+        (format!("config list --addr {tls}"), "--tls"),
         (
             format!(
                 "amaquet server.ping --amaquet {} --ca client.pem",
@@ -154,15 +154,15 @@ fn tls_errors_suggest_a_fix() {
         assert!(ran.err.contains(said), "{line}: {ran:?}");
     }
     for (line, code, said) in [
-        ("queue list --ca none.pem", 1, "none.pem"),
-        ("queue list --ca server.key", 2, "certificate authority"),
-        ("queue list --cert client.pem", 2, "go together"),
+        ("config list --ca none.pem", 1, "none.pem"),
+        ("config list --ca server.key", 2, "certificate authority"),
+        ("config list --cert client.pem", 2, "go together"),
         (
-            "queue list --ca ca.pem --cert client.pem --key server.key",
+            "config list --ca ca.pem --cert client.pem --key server.key",
             2,
             "client.pem",
         ),
-        ("queue list --tls --server-name a/b", 2, "a/b"),
+        ("config list --tls --server-name a/b", 2, "a/b"),
     ] {
         let ran = files.run(line);
         assert_eq!(ran.code, code, "{line}: {ran:?}");
@@ -176,7 +176,7 @@ fn a_broker_that_wants_certificates_gets_one() {
     let ca = files.dir.join("ca.pem").display().to_string();
     let broker = files.broker(&["--tls-client-ca", &ca]);
     let fila = format!(
-        "queue list --ca ca.pem --addr {}",
+        "config list --ca ca.pem --addr {}",
         broker.address("fila tls")
     );
     let ran = files.run(&format!("{fila} --cert client.pem --key client.key"));

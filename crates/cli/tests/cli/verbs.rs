@@ -72,13 +72,7 @@ fn a_key_is_absent_unless_its_virtual_host_has_one_of_its_name() {
         assert_eq!(broker.ok(&create), "");
         let id = key["key_id"].as_str().unwrap();
         broker.ok(&format!("key update {id} --grant consume:q"));
-        for flags in [String::new(), format!("--addr {}", broker.addr)] {
-            assert!(
-                broker
-                    .ok(&format!("key show {id} {flags}"))
-                    .contains("consume:q")
-            );
-        }
+        assert!(broker.ok(&format!("key show {id}")).contains("consume:q"));
     }
 }
 

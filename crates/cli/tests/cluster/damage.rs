@@ -116,6 +116,7 @@ fn damage_while_running(cluster: &Cluster, dir: &Path) {
         "orders",
         "--raw",
         "--count=1",
+        "--throttle=t=100/1s",
         "--addr",
         &addresses.join(","),
     ]);

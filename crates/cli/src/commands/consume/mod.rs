@@ -29,7 +29,7 @@ const RETRY_DELAY: &str = "10s";
 #[command(after_help = "\
 Without --ack or --exec, the command peeks: it prints the oldest ready jobs (10, or --count)
 and waits 1s for more (or --wait). The jobs stay in the queue and use no attempt. It reads them
-through the HTTP API; with --throttle or only --addr, it leases and then requeues them.
+through the HTTP API; with --throttle, it leases and then requeues them.
 
 --exec runs `sh -c COMMAND` for each job, with the payload on standard input and these
 environment variables: TANDA_MESSAGE_ID, TANDA_QUEUE, TANDA_FAIRNESS_KEY, TANDA_WEIGHT,
@@ -120,9 +120,10 @@ pub(crate) async fn run(mut args: ConsumeArgs, mut target: Target) -> Result<(),
     };
     let mut signals = StopSignals::listen()?;
     let needs_leases = args.ack || args.exec.is_some() || !args.throttle.is_empty();
-    if !needs_leases && let Some((api, vhost)) = target.http_if_available().await? {
+    if !needs_leases {
+        let vhost = target.take_vhost();
         let peek = peek::Peek {
-            api,
+            api: target.http()?,
             path: queue_path(vhost.as_deref(), &args.queue),
             queue: &args.queue,
             count: args.count.unwrap_or(PEEK_COUNT),

@@ -4,21 +4,16 @@ use clap::Args;
 use hyper::Method;
 use serde_json::{Value, json};
 use tanda_api::settings::Settings;
-use tanda_client::{ErrorCode, admin::QueueSettings};
 
-use super::{
-    fila_settings,
-    route::{Route, Sent},
-};
+use super::warnings;
 use crate::{
     args::{
         settings::{Given, NewQueue, Setting, SettingFlags},
         verb::{Create, Object},
     },
-    connect::{Target, decode},
+    connect::{Target, decode, queue_path},
     failure::Failure,
     output::done,
-    resources::effective_settings::Effective,
 };
 
 #[derive(Args, Debug)]
@@ -39,13 +34,10 @@ pub(super) async fn run(command: Create<CreateArgs>, mut target: Target) -> Resu
     let mut given = args.settings.load()?;
     given.retain(|_, value| !value.is_null());
     check_ordering(&given).map_err(|text| Failure::Usage(text.to_owned()))?;
-    let route = Route::choose(&mut target, name, fila_settings::creation(name, &given)).await?;
-    let created = match route.send(Method::POST, &given).await? {
-        Sent::Applied(settings) => Some(decode(&settings)?),
-        Sent::NameIsTaken => None,
-        Sent::UseFila(request) => over_fila(&target, name, &request, &given).await?,
-    };
-    let Some(queue) = created else {
+    let path = queue_path(target.take_vhost().as_deref(), name) + "/settings";
+    let (api, body) = (target.http()?, json!(given));
+    let created = api.call_unless("queue_exists", Method::POST, &path, Some(&body));
+    let Some(queue) = created.await? else {
         let object = Object::new("queue", name);
         return if if_absent {
             object.report_kept(target.json)
@@ -53,6 +45,7 @@ pub(super) async fn run(command: Create<CreateArgs>, mut target: Target) -> Resu
             Err(object.taken())
         };
     };
+    let queue: Settings = decode(&queue)?;
     let mut sentence = format!("created queue {name}");
     sentence.extend(
         queue
@@ -63,38 +56,8 @@ pub(super) async fn run(command: Create<CreateArgs>, mut target: Target) -> Resu
     let document =
         json!({"name": name, "id": queue.id, "dead_letter_queue": queue.dead_letter_queue});
     done(target.json, &document, &sentence)?;
-    Effective(queue).warn(&given);
+    warnings::warn(&api, &given, queue).await;
     Ok(())
-}
-
-/// `None` if the queue exists.
-async fn over_fila(
-    target: &Target,
-    name: &str,
-    request: &QueueSettings,
-    given: &Given,
-) -> Result<Option<Settings>, Failure> {
-    let admin = target.admin().await?;
-    match admin.create_queue(request).await {
-        Ok(id) => Ok(Some(Settings {
-            id,
-            dead_letter_queue: Some(format!("{name}.dlq")),
-            ..Settings::default()
-        })),
-        // The code also means that only the dead-letter queue's name is taken.
-        Err(error)
-            if error.code() == Some(ErrorCode::QueueAlreadyExists)
-                && admin.queue_stats(name).await.is_ok() =>
-        {
-            Ok(None)
-        }
-        Err(error) => {
-            Err(
-                fila_settings::failed(format!("create queue {name:?}"), &error, target, given)
-                    .await,
-            )
-        }
-    }
 }
 
 fn check_ordering(given: &Given) -> Result<(), &'static str> {
@@ -116,7 +79,6 @@ fn check_ordering(given: &Given) -> Result<(), &'static str> {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use tanda_client::{PropertyKey, admin::Ordering};
 
     use super::*;
 
@@ -126,7 +88,7 @@ mod tests {
         args: CreateArgs,
     }
 
-    fn ordering(flags: &str) -> Result<QueueSettings, &'static str> {
+    fn ordering(flags: &str) -> Result<(), &'static str> {
         let words = ["create", "q"].into_iter().chain(flags.split_whitespace());
         let given = Line::try_parse_from(words)
             .unwrap()
@@ -134,28 +96,19 @@ mod tests {
             .settings
             .load()
             .unwrap();
-        check_ordering(&given).map(|()| fila_settings::creation("q", &given).unwrap())
+        check_ordering(&given)
     }
 
     #[test]
-    fn ordering_flags_combine_into_one_value() {
-        let key = || PropertyKey::header("a");
-        let cases = [
-            ("", Ordering::Unordered),
-            ("--ordering none", Ordering::Unordered),
-            ("--ordering queue", Ordering::WholeQueue),
-            ("--ordering-key header:a", Ordering::ByKey(key())),
-            (
-                "--ordering key --ordering-key header:a --missing-ordering-key unordered",
-                Ordering::ByKeyIfPresent(key()),
-            ),
-        ];
-        for (flags, wanted) in cases {
-            assert_eq!(
-                ordering(flags),
-                Ok(QueueSettings::new("q").ordering(wanted)),
-                "{flags}"
-            );
+    fn flags_that_agree_are_accepted() {
+        for flags in [
+            "",
+            "--ordering none",
+            "--ordering queue",
+            "--ordering-key header:a",
+            "--ordering key --ordering-key header:a --missing-ordering-key unordered",
+        ] {
+            assert_eq!(ordering(flags), Ok(()), "{flags}");
         }
     }
 

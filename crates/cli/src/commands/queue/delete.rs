@@ -3,13 +3,13 @@
 use clap::Args;
 use serde_json::json;
 use tanda_api::queue::Details;
-use tanda_client::ErrorCode;
 
 use crate::{
-    connect::{Target, decode, queue_path, segment},
+    connect::{HttpClient, Target, decode, queue_path, segment},
     failure::Failure,
     input::ConfirmArgs,
     output::{deleted, would},
+    resources::dead_letters::DEAD_LETTER_SUFFIX,
     text::counted,
 };
 
@@ -27,48 +27,36 @@ pub(crate) struct DeleteArgs {
 pub(super) async fn run(args: DeleteArgs, mut target: Target) -> Result<(), Failure> {
     let name = args.name;
     let vhost = target.take_vhost();
+    let api = target.http()?;
+    let details: Details = decode(&api.read(&queue_path(vhost.as_deref(), &name)).await?)?;
     if args.dry_run {
-        return dry_run(&target, vhost.as_deref(), &name).await;
+        return dry_run(&api, &details, target.json).await;
     }
-    if vhost.is_some() || target.is_user() {
-        return over_http(&target, vhost.as_deref(), &name, args.confirm).await;
-    }
-    let admin = target.admin().await?;
-    let failed = |error| Failure::request(format!("delete queue {name:?}"), &error);
-    let stats = admin.queue_stats(&name).await.map_err(failed)?;
-    let messages = counted(stats.depth + stats.in_flight, "job");
-    let schedules = schedules(
-        read_details(&mut target, &name, args.confirm)
-            .await
-            .as_ref(),
-    );
+    let (vhost, contents) = (&details.vhost, contents(&details));
+    let has_partner = details.dead_letter_queue == Some(format!("{name}{DEAD_LETTER_SUFFIX}"));
+    let partner = if has_partner {
+        ", and its dead-letter queue"
+    } else {
+        ""
+    };
     args.confirm.ask(
         &format!("delete queue {name:?}"),
-        &format!("Delete queue {name:?} with {messages}{schedules}, and its dead-letter queue?"),
+        &format!("Delete queue {name:?} of virtual host {vhost:?} with {contents}{partner}?"),
     )?;
-    match admin.delete_queue(&name).await {
-        Ok(()) => deleted(target.json, "queue", &name),
-        // Reading the statistics needed the same grant, so the API key is not the cause.
-        Err(error) if error.code() == Some(ErrorCode::Forbidden) => Err(Failure::Refused(format!(
-            "cannot delete queue {name:?}: it is exclusive to another connection, and is deleted \
-             when that connection closes"
-        ))),
-        Err(error) => Err(failed(error)),
-    }
+    let path = format!("/api/queues/{}/{}", segment(vhost), segment(&name));
+    api.delete(&path).await?;
+    deleted(target.json, "queue", &name)
 }
 
-async fn dry_run(target: &Target, vhost: Option<&str>, name: &str) -> Result<(), Failure> {
-    let api = target.http()?;
-    let details: Details = decode(&api.read(&queue_path(vhost, name)).await?)?;
+async fn dry_run(api: &HttpClient, details: &Details, is_json: bool) -> Result<(), Failure> {
+    let (name, vhost) = (details.name.as_str(), Some(details.vhost.as_str()));
     if let Some(parent) = &details.parent {
         return Err(Failure::Refused(format!(
             "cannot delete queue {name:?}: it is the dead-letter queue of {parent:?}, and is \
              deleted with that queue"
         )));
     }
-    let count = |it: &Details| it.counts.depth + it.counts.in_flight;
-    let (jobs, schedules) = (counted(count(&details), "job"), schedules(Some(&details)));
-    let mut action = format!("delete queue {name} with {jobs}{schedules}");
+    let mut action = format!("delete queue {name} with {}", contents(details));
     let mut dead_letters = 0;
     if let Some(partner) = &details.dead_letter_queue {
         let partner: Details = decode(&api.read(&queue_path(vhost, partner)).await?)?;
@@ -84,50 +72,22 @@ async fn dry_run(target: &Target, vhost: Option<&str>, name: &str) -> Result<(),
     let document = json!({
         "name": name,
         "deleted": false,
-        "messages": count(&details),
+        "messages": count(details),
         "dead_letters": dead_letters,
         "schedules": details.schedules,
     });
-    would(target.json, document, &action)
+    would(is_json, document, &action)
 }
 
-/// Fila's statistics lack the schedules. `None` without a question, or without the HTTP API.
-async fn read_details(target: &mut Target, name: &str, confirm: ConfirmArgs) -> Option<Details> {
-    if !confirm.is_interactive() {
-        return None;
+const fn count(queue: &Details) -> u64 {
+    queue.counts.depth + queue.counts.in_flight
+}
+
+/// Like "3 jobs and 1 schedule".
+fn contents(queue: &Details) -> String {
+    let jobs = counted(count(queue), "job");
+    match queue.schedules {
+        None | Some(0) => jobs,
+        Some(count) => format!("{jobs} and {}", counted(count, "schedule")),
     }
-    let (api, vhost) = target.http_if_available().await.ok()??;
-    decode(&api.read(&queue_path(vhost.as_deref(), name)).await.ok()?).ok()
-}
-
-/// Continues the question after the messages.
-fn schedules(details: Option<&Details>) -> String {
-    match details.map(|it| it.schedules.unwrap_or(0)) {
-        None => " and any schedules".to_owned(),
-        Some(0) => String::new(),
-        Some(count) => format!(" and {}", counted(count, "schedule")),
-    }
-}
-
-/// Deletes through the HTTP API, which is needed for user logins and for virtual hosts that Fila
-/// may not serve.
-async fn over_http(
-    target: &Target,
-    vhost: Option<&str>,
-    name: &str,
-    confirm: ConfirmArgs,
-) -> Result<(), Failure> {
-    let api = target.http()?;
-    let details: Details = decode(&api.read(&queue_path(vhost, name)).await?)?;
-    let schedules = schedules(Some(&details));
-    let vhost = vhost.map_or(details.vhost, str::to_owned);
-    let messages = details.counts.depth + details.counts.in_flight;
-    let messages = counted(messages, "job");
-    confirm.ask(
-        &format!("delete queue {name:?}"),
-        &format!("Delete queue {name:?} of virtual host {vhost:?} with {messages}{schedules}?"),
-    )?;
-    let path = format!("/api/queues/{}/{}", segment(&vhost), segment(name));
-    api.delete(&path).await?;
-    deleted(target.json, "queue", name)
 }

@@ -1,7 +1,5 @@
 //! `tanda queue list`.
 
-use std::time::Duration;
-
 use clap::Args;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -10,7 +8,6 @@ use tanda_api::{
     queue::List,
     rabbit_queue::{DOWN, PAUSED, Queue},
 };
-use tokio::time::{sleep, timeout};
 
 use crate::{
     connect::{Target, decode},
@@ -19,9 +16,6 @@ use crate::{
     resources::lists::{flags, list_path},
     text::{counted, note},
 };
-
-/// The time after which a missing answer over Fila suggests that a group is unavailable.
-const FILA_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -50,13 +44,7 @@ pub(super) async fn run(args: ListArgs, mut target: Target) -> Result<(), Failur
         let listing = of_vhost(&vhost, &target).await?;
         return print(&listing, &args.selection, target.json);
     }
-    let mut queues = if target.is_user() {
-        over_http(&target).await?
-    } else {
-        let rows = over_fila(&target).await?;
-        let with_controls = timeout(FILA_WAIT, with_controls(&mut target)).await;
-        with_controls.ok().flatten().unwrap_or(rows)
-    };
+    let mut queues = of_default_vhost(&target).await?;
     queues.sort_by(|a, b| a.name.cmp(&b.name));
     let mut listing = Listing::new(&["QUEUE"], &["WAITING", "IN FLIGHT", "CONSUMERS"]);
     for queue in queues {
@@ -108,49 +96,7 @@ fn note_pauses(name: &str, is_paused: bool, keys: u64) {
     }
 }
 
-/// The HTTP API's list, if it shows controls, for which Fila's list has no field.
-async fn with_controls(target: &mut Target) -> Option<Vec<Row>> {
-    // HTTP might send the key without TLS.
-    if target.is_encrypted() && !target.has_url() {
-        return None;
-    }
-    target.http_if_available().await.ok()??;
-    let rows = over_http(target).await.ok()?;
-    rows.iter().any(|it| it.controls.is_some()).then_some(rows)
-}
-
-async fn over_fila(target: &Target) -> Result<Vec<Row>, Failure> {
-    let admin = target.admin().await?;
-    // Fila's list cannot mark a queue as unavailable, so the broker delays and then refuses it.
-    let fallback = async {
-        sleep(FILA_WAIT).await;
-        over_http(target).await
-    };
-    let queues = tokio::select! {
-        queues = admin.list_queues() => queues,
-        Ok(rows) = fallback => return Ok(rows),
-    };
-    if queues
-        .as_ref()
-        .is_err_and(|it| it.code() == Some(tanda_client::ErrorCode::NodeNotReady))
-        && let Ok(rows) = over_http(target).await
-    {
-        return Ok(rows);
-    }
-    let queues = queues.map_err(|error| Failure::request("list the queues", &error))?;
-    let summaries = queues.into_iter().map(|queue| Row {
-        name: queue.name,
-        depth: Some(queue.depth),
-        in_flight: Some(queue.in_flight),
-        active_consumers: Some(queue.active_consumers),
-        unavailable: false,
-        controls: None,
-    });
-    Ok(summaries.collect())
-}
-
-/// Lists the queues over HTTP, because Fila has no user logins.
-async fn over_http(target: &Target) -> Result<Vec<Row>, Failure> {
+async fn of_default_vhost(target: &Target) -> Result<Vec<Row>, Failure> {
     let response = target.http()?.read("/api/tanda/queues").await?;
     let List { queues } = decode(&response)?;
     let summaries = queues.into_iter().map(|queue| Row {

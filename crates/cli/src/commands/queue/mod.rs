@@ -7,16 +7,15 @@ mod declaration;
 mod declare;
 mod delete;
 mod explain;
-mod fila_settings;
 mod ledger;
 mod list;
 mod peek;
 mod purge;
 mod remove;
 mod restore;
-mod route;
 mod show;
 mod update;
+mod warnings;
 
 use clap::Subcommand;
 

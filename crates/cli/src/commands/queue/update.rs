@@ -5,23 +5,14 @@ use hyper::Method;
 use serde_json::{Value, json};
 use tanda_api::queue::Details;
 
-use super::{
-    fila_settings,
-    route::{HttpRoute, Route, Sent},
-};
+use super::warnings;
 use crate::{
-    args::{
-        settings::{Given, QueueChange, Setting, SettingFlags, parse_name},
-        verb::Object,
-    },
+    args::settings::{QueueChange, Setting, SettingFlags, parse_name},
     connect::{Target, decode, queue_path},
     failure::Failure,
     input::ConfirmArgs,
     output::done,
-    resources::{
-        effective_settings::Effective,
-        losses::{self, Precheck},
-    },
+    resources::losses::{self, Precheck},
 };
 
 #[derive(Args, Debug)]
@@ -68,61 +59,31 @@ pub(super) async fn run(args: UpdateArgs, mut target: Target) -> Result<(), Fail
                     the settings";
         return Err(Failure::Usage(text.to_owned()));
     }
+    let queue = queue_path(target.take_vhost().as_deref(), name);
+    let (api, body) = (target.http()?, json!(given));
+    let dry_run = format!("{queue}/settings/dry-run");
     if args.dry_run {
-        return dry_run(target, name, &given).await;
+        let answer = api.call_recent(Method::POST, &dry_run, Some(&body)).await?;
+        return losses::report(&answer, &[], target.json);
     }
-    let route = Route::choose(&mut target, name, fila_settings::changes(&given)).await?;
-    if let Route::Http(route) = &route {
-        confirm_effects(route, name, &given, args.confirm).await?;
+    if given.contains_key(&Setting::FairnessKey)
+        && let Ok(details) = api.read(&queue).await
+    {
+        losses::note_old_fairness_keys(decode::<Details>(&details)?.counts.depth);
     }
-    match route.send(Method::PATCH, &given).await? {
-        Sent::Applied(settings) => Effective(decode(&settings)?).warn(&given),
-        Sent::NameIsTaken => {
-            return Err(Object::new("queue", name).taken());
-        }
-        Sent::UseFila(changes) => {
-            if let Err(error) = target.admin().await?.update_queue(name, &changes).await {
-                let action = format!("update queue {name:?}");
-                return Err(fila_settings::failed(action, &error, &target, &given).await);
-            }
-        }
-    }
+    let precheck = Precheck {
+        api: &api,
+        path: dry_run,
+        body: &body,
+        action: format!("update queue {name:?}"),
+    };
+    precheck.confirm(args.confirm).await?;
+    let path = format!("{queue}/settings");
+    let settings = api.call_recent(Method::PATCH, &path, Some(&body)).await?;
+    warnings::warn(&api, &given, decode(&settings)?).await;
     done(
         target.json,
         &json!({"name": name, "updated": true}),
         &format!("updated queue {name}"),
     )
-}
-
-async fn dry_run(mut target: Target, name: &str, given: &Given) -> Result<(), Failure> {
-    let path = dry_run_path(&queue_path(target.take_vhost().as_deref(), name));
-    let api = target.http()?;
-    let answer = api
-        .call_recent(Method::POST, &path, Some(&json!(given)))
-        .await?;
-    losses::report(&answer, &[], target.json)
-}
-
-fn dry_run_path(queue_path: &str) -> String {
-    format!("{queue_path}/settings/dry-run")
-}
-
-async fn confirm_effects<T>(
-    route: &HttpRoute<T>,
-    name: &str,
-    given: &Given,
-    confirm: ConfirmArgs,
-) -> Result<(), Failure> {
-    if given.contains_key(&Setting::FairnessKey)
-        && let Ok(details) = route.api.read(&route.queue_path).await
-    {
-        losses::note_old_fairness_keys(decode::<Details>(&details)?.counts.depth);
-    }
-    let precheck = Precheck {
-        api: &route.api,
-        path: dry_run_path(&route.queue_path),
-        body: &json!(given),
-        action: format!("update queue {name:?}"),
-    };
-    precheck.confirm(confirm).await.map(drop)
 }

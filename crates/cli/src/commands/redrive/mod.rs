@@ -1,13 +1,11 @@
 //! `tanda redrive`.
 
-mod fila;
 mod list;
 
 use clap::{Args, ValueEnum};
 use hyper::StatusCode;
 use serde_json::{Value, json};
-use tanda_api::redrive::{self, Job, Start, State};
-use tanda_client::admin::Reclassify;
+use tanda_api::redrive::{self, Job, Start};
 
 use crate::{
     connect::{Target, decode, queue_path},
@@ -48,8 +46,7 @@ pub(crate) struct RedriveArgs {
     selection: Selection,
 }
 
-/// The flags that need the HTTP API.
-#[derive(Args, Debug, Default, PartialEq, Eq)]
+#[derive(Args, Debug)]
 struct JobArgs {
     /// Move at most this many jobs per second
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
@@ -88,14 +85,6 @@ enum Mode {
 }
 
 impl Mode {
-    const fn to_client(self) -> Reclassify {
-        match self {
-            Self::All => Reclassify::All,
-            Self::Parked => Reclassify::UnclassifiedOnly,
-            Self::None => Reclassify::None,
-        }
-    }
-
     const fn to_api(self) -> redrive::Reclassify {
         match self {
             Self::All => redrive::Reclassify::All,
@@ -112,38 +101,15 @@ pub(crate) async fn run(args: RedriveArgs, mut target: Target) -> Result<(), Fai
         return Err(Failure::Usage(text.to_owned()));
     }
     let (flags, name) = (args.job, args.queue);
-    let dlq = match flags.names_source(&name) {
-        true => name.clone(),
-        false => format!("{name}{DEAD_LETTER_SUFFIX}"),
-    };
-    let api = target.http_if_available().await?;
-    let over_fila = async || {
-        let admin = target.admin().await?;
-        let job = fila::redrive(&admin, &dlq, args.count, args.reclassify.to_client()).await;
-        let job = job.map_err(|error| Failure::request(format!("redrive {dlq:?}"), &error))?;
-        report(&job, None, target.json)
-    };
-    let needs_http = flags != JobArgs::default();
-    let (api, vhost) = match api {
-        Some(api) => api,
-        None if needs_http => {
-            let text = "these flags need the broker's HTTP API; pass its address with --url URL";
-            return Err(Failure::Usage(text.to_owned()));
-        }
-        None => return over_fila().await,
-    };
-    // Fila's redrive needs a key's admin grant instead of the grants to consume and produce.
-    let may_use_fila = !needs_http && (vhost.is_none() || target.has_url()) && !target.is_user();
+    let vhost = target.take_vhost();
+    let api = target.http()?;
     let finder = SourceFinder {
         api: &api,
         vhost: vhost.as_deref(),
         name: &name,
     };
-    let source = match flags.source(&finder).await? {
-        Some(source) => source,
-        None if may_use_fila => return over_fila().await,
-        None => return Err(forbidden(&name)),
-    };
+    let source = flags.source(&finder).await?;
+    let source = source.ok_or_else(|| forbidden(&name))?;
     let redrives = Jobs::new(api, &queue_path(vhost.as_deref(), &source.queue), "redrive");
     if flags.list {
         return list::print(redrives.list().await?, &args.selection, target.json);
@@ -155,15 +121,6 @@ pub(crate) async fn run(args: RedriveArgs, mut target: Target) -> Result<(), Fai
     let to = flags.to.clone();
     let start = flags.into_start(&source, args.count, args.reclassify);
     let job: Job = decode(&redrives.run(&start).await?)?;
-    let is_forbidden = skipped(&job, "destination_forbidden") > 0 && job.state == State::Done;
-    if is_forbidden
-        && job.moved == 0
-        && source.queue == dlq
-        && may_use_fila
-        && over_fila().await.is_ok()
-    {
-        return Ok(());
-    }
     report(&job, to.as_deref(), target.json)?;
     if source.subset == Subset::DeadLetters && job.matched == 0 && job.total > 0 {
         note(format_args!(

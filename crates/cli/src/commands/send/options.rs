@@ -60,11 +60,6 @@ impl OptionArgs {
 }
 
 async fn read_settings(queue: &str, mut target: Target) -> Result<JobSettings, Failure> {
-    let Some((api, vhost)) = target.http_if_available().await? else {
-        let text = "--priority and --ttl read the queue's settings over HTTP; pass --url or \
-                    --http, or set the queue's headers with --header";
-        return Err(Failure::Usage(text.to_owned()));
-    };
-    let path = format!("{}/job-settings", queue_path(vhost.as_deref(), queue));
-    decode(&api.call_recent(Method::GET, &path, None).await?)
+    let path = queue_path(target.take_vhost().as_deref(), queue) + "/job-settings";
+    decode(&target.http()?.call_recent(Method::GET, &path, None).await?)
 }

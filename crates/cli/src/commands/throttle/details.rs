@@ -7,7 +7,7 @@ use tanda_api::{
 use tanda_client::admin::BucketId;
 
 use crate::{
-    connect::{HttpClient, Target, decode, segment},
+    connect::{Target, decode, segment},
     failure::Failure,
     resources::throttles::{listed_limits, vhost_query},
     text::{grouped, note},
@@ -25,20 +25,17 @@ pub(super) struct Details {
 impl Details {
     /// Fila's address is enough for the commands, so the details may stay unknown.
     pub(super) async fn read(name: &str, target: &mut Target) -> Self {
-        let Ok(Some((api, vhost))) = target.http_if_available().await else {
-            return Self::default();
-        };
-        Self::fetch(&api, name, vhost)
-            .await
-            .unwrap_or_else(|error| {
-                note(format_args!(
-                    "warning: overrides and counts are not shown: {error}"
-                ));
-                Self::default()
-            })
+        Self::fetch(name, target).await.unwrap_or_else(|error| {
+            note(format_args!(
+                "warning: overrides and counts are not shown: {error}"
+            ));
+            Self::default()
+        })
     }
 
-    async fn fetch(api: &HttpClient, name: &str, vhost: Option<String>) -> Result<Self, Failure> {
+    async fn fetch(name: &str, target: &mut Target) -> Result<Self, Failure> {
+        let vhost = target.take_vhost();
+        let api = target.http()?;
         let name = segment(name);
         let path = format!(
             "/api/tanda/throttles/{name}{}",

@@ -312,8 +312,8 @@ impl HttpClient {
 
     fn unreachable(&self, cause: impl fmt::Display) -> Failure {
         Failure::Refused(format!(
-            "cannot reach the HTTP API at {}: {cause}; {IS_IT_RUNNING} --url URL (or \
-             TANDA_URL) sets another address",
+            "this command needs the HTTP API, but cannot reach it at {}: {cause}; {IS_IT_RUNNING} \
+             --url URL (or TANDA_URL) sets another address",
             self.address.authority
         ))
     }

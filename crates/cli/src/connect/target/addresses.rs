@@ -191,10 +191,13 @@ impl Addresses {
         all().filter(|it| Some(it.source) == highest).collect()
     }
 
-    /// Whether Fila's address is a flag and HTTP's is not, or only Fila's is given at all.
-    pub(super) fn prefer_fila(&self) -> bool {
-        let source = |protocol| self.of(protocol).source.min(Source::FlagBefore);
-        source(Protocol::Fila) > source(Protocol::Http)
+    /// Fila's address, if it names the broker and `needed` is only a default. In the image,
+    /// `TANDA_FILA` is an option of the container's broker, and must not fail the health check.
+    pub(super) fn only_fila(&self, needed: &Address, is_in_image: bool) -> Option<&Address> {
+        let is_option = |it: &Address| is_in_image && it.origin.starts_with("TANDA_FILA");
+        let mut named = self.above(needed).into_iter();
+        let fila = named.find(|it| it.protocol == Protocol::Fila && !is_option(it));
+        fila.filter(|_| needed.source == Source::Default)
     }
 }
 
@@ -231,6 +234,20 @@ mod tests {
             above(&with(true, &["TANDA_FILA"]), Protocol::Fila),
             ["TANDA_FILA"]
         );
+    }
+
+    #[test]
+    fn only_the_image_uses_the_default_http_address_beside_filas() {
+        for (names, is_in_image, expected) in [
+            (&["TANDA_FILA"][..], false, Some("TANDA_FILA")),
+            (&["TANDA_FILA"], true, None),
+            (&["TANDA_ADDR"], true, Some("TANDA_ADDR")),
+            (&["TANDA_ADDR", "TANDA_HTTP"], false, None),
+        ] {
+            let addresses = with(false, names);
+            let fila = addresses.only_fila(&addresses.of(Protocol::Http), is_in_image);
+            assert_eq!(fila.map(|it| it.origin), expected, "{names:?}");
+        }
     }
 
     #[test]

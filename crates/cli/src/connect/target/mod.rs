@@ -61,6 +61,11 @@ pub(crate) fn variable(name: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
 
+/// Only the Dockerfile sets this variable.
+pub(crate) fn is_in_image() -> bool {
+    variable("TANDA_IMAGE").is_some_and(|it| tanda_text::parse_bool(&it) == Some(true))
+}
+
 /// All variables of the process. Skips those whose name is not UTF-8; Tanda's names always are.
 pub(crate) fn variables() -> Vec<(String, String)> {
     let all = env::vars_os().filter_map(|(name, value)| {
@@ -109,18 +114,6 @@ impl Target {
         }
         let vhost = account.map_or_else(|| "/".to_owned(), |it| it.grants_vhost);
         Ok(self.vhost.insert(vhost).clone())
-    }
-
-    /// Whether Fila would run over HTTP, so that a plain HTTP request is the better choice.
-    pub(crate) fn has_url(&self) -> bool {
-        self.upgrades(Protocol::Fila)
-    }
-
-    /// Whether the command logs in as a user, which Fila's listener does not support.
-    pub(crate) fn is_user(&self) -> bool {
-        let in_url =
-            Endpoint::parse(&self.address(Protocol::Http)).is_ok_and(|url| url.userinfo.is_some());
-        self.login.is_given() || (!self.key.is_given() && (in_url || self.login.has_user()))
     }
 
     /// Validates the address of a Fila or Amaquet listener, which takes no user or virtual host.
@@ -277,21 +270,6 @@ impl Target {
         self.logged_in(Protocol::Http)
     }
 
-    /// The HTTP API and the value of `--vhost`, for a command that can also use Fila. `None` if it
-    /// must use Fila, because only that address is known or the HTTP API does not respond.
-    pub(crate) async fn http_if_available(
-        &mut self,
-    ) -> Result<Option<(HttpClient, Option<String>)>, Failure> {
-        let needs_http = self.has_url() || self.vhost.is_some() || self.login.is_given();
-        if self.addresses.prefer_fila() && !needs_http {
-            return Ok(None);
-        }
-        let vhost = self.take_vhost();
-        let api = self.http()?;
-        let is_available = needs_http || api.status("/api/tanda/health").await.is_ok();
-        Ok(is_available.then_some((api, vhost)))
-    }
-
     /// Builds an HTTP API client that leaves the credentials of the environment unused.
     pub(crate) fn http_without_credentials(&self) -> Result<HttpClient, Failure> {
         if self.key.is_given() || self.login.is_given() {
@@ -332,6 +310,12 @@ impl Target {
         credentials: impl FnOnce(Option<&str>) -> Result<Option<Credentials>, Failure>,
     ) -> Result<HttpClient, Failure> {
         let given = self.address_of(protocol);
+        if let Some(fila) = self.addresses.only_fila(&given, is_in_image()) {
+            return Err(Failure::Usage(format!(
+                "this command needs the HTTP API, but only {fila} is given; set TANDA_URL or --url \
+                 to that broker's HTTP address, like http://HOST:15672"
+            )));
+        }
         let (address, userinfo) = HttpAddress::parse(&given.text).map_err(Failure::Usage)?;
         let tls = match address.is_encrypted {
             true => Some(self.encryption.load()?),
