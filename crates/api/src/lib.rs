@@ -89,6 +89,9 @@ pub const NATIVE_HEADER: &str = "x-tanda-native";
 /// The hint of an error whose message already has the remedy.
 pub const SEE_MESSAGE: &str = "correct the request as the message says, and send it again";
 
+/// The hint of a `not_found` that concerns the route, and not an object.
+pub const NO_ROUTE: &str = "GET /api/tanda/openapi.json lists the endpoints";
+
 /// The body of a failed request.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]

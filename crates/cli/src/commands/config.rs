@@ -2,7 +2,6 @@
 //! `check-config`.
 
 use clap::{Args, Subcommand};
-use hyper::Method;
 use serde_json::json;
 use tanda_client::RequestError;
 
@@ -117,9 +116,7 @@ async fn delete(args: EntryArgs, mut target: Target) -> Result<(), Failure> {
         segment(&key),
         query.as_deref().unwrap_or("")
     );
-    // Exit code 3 for a missing route would tell a script that the key is gone.
-    let api = target.http()?;
-    api.call_recent(Method::DELETE, &path, None).await?;
+    target.http()?.delete(&path).await?;
     done(
         target.json,
         &json!({"key": key, "deleted": true}),

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use clap::{Args, builder::NonEmptyStringValueParser};
-use hyper::Method;
 use tanda_api::event::{Event, Events};
 
 use crate::{
@@ -37,7 +36,7 @@ pub(crate) async fn run(args: EventsArgs, mut target: Target) -> Result<(), Fail
     ] {
         path.extend(value.map(|it| format!("&{name}={}", segment(&it))));
     }
-    let response = target.http()?.call_recent(Method::GET, &path, None).await?;
+    let response = target.http()?.read(&path).await?;
     let list: Events = decode(&response)?;
     json_or_text(target.json, &response, |out| {
         if list.omitted > 0 {

@@ -3,7 +3,6 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use hyper::Method;
 use tanda_api::{
     attention::{Attention, AttentionStatus, AttentionSummary},
     health::{Health, Status},
@@ -46,7 +45,7 @@ pub(crate) async fn run(args: StatusArgs, mut target: Target) -> Result<ExitCode
         filter.unwrap_or_default()
     );
     let api = target.http()?;
-    let document = api.call_recent(Method::GET, &path, None).await;
+    let document = api.read(&path).await;
     let mut document = document.map_err(|failure| name_missing_vhost(failure, vhost))?;
     let health_document = api.read("/api/tanda/health").await?;
     let (mut list, health): (Attention, Health) = (decode(&document)?, decode(&health_document)?);

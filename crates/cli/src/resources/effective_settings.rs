@@ -1,6 +1,5 @@
 //! The effective settings of a queue.
 
-use hyper::Method;
 use serde_json::Value;
 use tanda_api::settings::{SettingSource, Settings};
 use tanda_text::durations;
@@ -17,7 +16,7 @@ pub(crate) struct Effective(pub(crate) Settings);
 impl Effective {
     pub(crate) async fn read(api: &HttpClient, queue_path: &str) -> Result<Self, Failure> {
         let path = format!("{queue_path}/settings");
-        decode(&api.call_recent(Method::GET, &path, None).await?).map(Self)
+        decode(&api.read(&path).await?).map(Self)
     }
 
     /// The settings that have a value or a pending change, in the order of the manual.

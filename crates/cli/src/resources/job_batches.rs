@@ -32,7 +32,7 @@ impl JobBatches<'_> {
         let first = format!("{}/batches?limit=1000{key}{state}", self.queue_path);
         let mut next = Some(first.clone());
         while let Some(path) = next {
-            let response = self.api.call_recent(Method::GET, &path, None).await?;
+            let response = self.api.read(&path).await?;
             let page: JobBatchPage = decode(&response)?;
             let objects = response.get("batches").and_then(Value::as_array);
             for (object, batch) in objects.into_iter().flatten().zip(page.batches) {
@@ -45,12 +45,12 @@ impl JobBatches<'_> {
 
     pub(crate) async fn show(&self, name: &str) -> Result<Value, Failure> {
         let path = self.path(name, "");
-        self.api.call_recent(Method::GET, &path, None).await
+        self.api.read(&path).await
     }
 
     pub(crate) async fn close(&self, name: &str, body: &Value) -> Result<Value, Failure> {
         let path = self.path(name, "/close");
-        self.api.call_recent(Method::POST, &path, Some(body)).await
+        self.api.ask(&path, body).await
     }
 
     /// Cancels a batch, and waits until its jobs have left. `None` if the batch has finished.

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use hyper::Method;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tanda_api::redrive::{Job, State};
 use tokio::time::sleep;
 
@@ -52,10 +51,7 @@ impl Jobs {
         stop: impl Future<Output = ()>,
     ) -> Result<Value, Failure> {
         let mut stop = std::pin::pin!(stop);
-        let mut response = self
-            .api
-            .call_recent(Method::POST, &self.path, Some(&json!(start)))
-            .await?;
+        let mut response = self.api.ask(&self.path, start).await?;
         let mut progress = Progress::new("examined");
         let mut interval = POLL_INTERVAL_MIN;
         loop {

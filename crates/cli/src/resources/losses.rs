@@ -46,7 +46,7 @@ impl Precheck<'_> {
         Ok(found.unwrap_or_default())
     }
 
-    /// Finds nothing if the broker has no dry run, or will refuse the change too.
+    /// Finds nothing if the broker will refuse the change too.
     async fn run(&self) -> Result<PolicyDryRun, Failure> {
         let (status, body) = self
             .api

@@ -1,6 +1,5 @@
 //! Reads and prints how long jobs wait and run.
 
-use hyper::Method;
 use serde_json::Value;
 use tanda_api::times::{Percentiles, QueueTimes, RecentPercentiles};
 use tanda_text::durations;
@@ -17,7 +16,7 @@ const BEYOND_MS: u64 = 12 * 3_600_000;
 
 /// `None` if the request fails, as it does without the permission.
 pub(crate) async fn read(api: &HttpClient, path: &str) -> Result<Option<Value>, Failure> {
-    match api.call_recent(Method::GET, path, None).await {
+    match api.read(path).await {
         Ok(response) => Ok(Some(response)),
         Err(Failure::Refused(_) | Failure::NotFound(_)) => Ok(None),
         Err(failure) => Err(failure),

@@ -1,9 +1,14 @@
 //! Queue settings as flags.
 
+use std::io::Write;
+
 use serde_json::json;
 use tanda_test_support::TempDir;
 
-use super::broker::{Broker, run};
+use super::{
+    broker::{Broker, run, tanda},
+    other_broker::serve,
+};
 
 #[test]
 fn each_value_is_shown_with_its_source() {
@@ -106,4 +111,31 @@ fn earlier_names_of_flags_and_zero_values_are_accepted() {
     let settings = &broker.json("queue show q")["settings"];
     assert_eq!(settings["max-attempts"]["value"], 3);
     assert_eq!(settings["retry-max-ms"]["value"], 9000);
+}
+
+#[test]
+fn a_broker_that_lacks_a_route_is_to_be_upgraded_or_finalized() {
+    let no_route = json!({"code": "not_found", "hint": tanda_api::NO_ROUTE});
+    for (status, error, advice) in [
+        (404, no_route, "upgrade it, and in a cluster run"),
+        (405, json!({"code": "method_not_allowed"}), "upgrade it"),
+        (401, json!({"code": "unauthorized"}), "API key"),
+    ] {
+        let response = format!("HTTP/1.1 {status} No\r\n\r\n{}", json!({"error": error}));
+        let http = serve(move |mut client, _| client.write_all(response.as_bytes()));
+        for line in [
+            "queue create q",
+            "queue update q --max-attempts 1",
+            "queue list",
+            "queue delete q --yes",
+            "redrive q",
+            "key list",
+            "config delete a",
+        ] {
+            let mut command = tanda();
+            command.args(line.split(' ')).args(["--url", &http]);
+            let ran = run(command, b"");
+            assert!(ran.code == 1 && ran.err.contains(advice), "{line}: {ran:?}");
+        }
+    }
 }

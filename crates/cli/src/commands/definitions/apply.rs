@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use hyper::Method;
 use serde_json::Value;
 use tanda_api::definitions::apply::{ApplyReport, CONFIRM_ALL, ChangeAction, ObjectChange};
 use tanda_text::counted;
@@ -44,13 +43,7 @@ pub(super) async fn run(args: ApplyArgs, mut target: Target) -> Result<(), Failu
     let document = super::read(&args.file, "apply")?;
     let mut http = target.http()?;
     http.timeout = IMPORT_TIMEOUT;
-    let answer = http
-        .call_recent(
-            Method::POST,
-            &format!("{path}&dry_run=true"),
-            Some(&document),
-        )
-        .await?;
+    let answer = http.ask(&format!("{path}&dry_run=true"), &document).await?;
     let plan: ApplyReport = decode(&answer)?;
     let is_last = args.dry_run || plan.changes.is_empty() || !plan.refused.is_empty();
     let needs_answer = plan.confirmation.is_some() && !args.confirm.is_given();

@@ -115,8 +115,7 @@ async fn count_types(http: &HttpClient, vhost: Option<&str>) -> Result<(), Failu
     let change = json!({"type-header": TYPE_HEADER});
     for queue in [JOBS, REPORTS, WEBHOOKS, ORDERS] {
         let path = format!("{}/settings", queue_path(vhost, queue));
-        http.call_recent(Method::PATCH, &path, Some(&change))
-            .await?;
+        http.call(Method::PATCH, &path, Some(&change)).await?;
     }
     Ok(())
 }

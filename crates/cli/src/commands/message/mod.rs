@@ -128,6 +128,6 @@ impl MessageArgs {
             .map(|it| format!("&fairness_key={}", segment(&it)));
         let (id, key) = (segment(&id), key.unwrap_or_default());
         let path = format!("{queue}/messages/{id}{suffix}by={by}{key}");
-        target.http()?.call_recent(method, &path, None).await
+        target.http()?.call(method, &path, None).await
     }
 }

@@ -1,7 +1,6 @@
 //! `tanda message running`.
 
 use clap::{Args, builder::NonEmptyStringValueParser};
-use hyper::Method;
 use tanda_api::times::{RunningJob, RunningJobs};
 use tanda_text::durations;
 
@@ -31,7 +30,7 @@ pub(super) async fn run(args: RunningArgs, mut target: Target) -> Result<(), Fai
     for (name, value) in [("vhost", target.take_vhost()), ("queue", args.queue)] {
         path.extend(value.map(|it| format!("&{name}={}", segment(&it))));
     }
-    let response = target.http()?.call_recent(Method::GET, &path, None).await?;
+    let response = target.http()?.read(&path).await?;
     let list: RunningJobs = decode(&response)?;
     json_or_text(target.json, &response, |out| {
         if list.jobs.is_empty() {

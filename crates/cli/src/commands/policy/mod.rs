@@ -7,7 +7,6 @@ mod write;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use hyper::Method;
 use serde_json::{Value, json};
 use tanda_api::policy::{Policy, PolicyStatus};
 
@@ -203,10 +202,7 @@ impl Remote {
     async fn dry_run(mut self, action: &str, body: &Value) -> Result<(), Failure> {
         self.api.timeout = DRY_RUN_TIMEOUT;
         let path = self.precheck(action, body).path;
-        let answer = self
-            .api
-            .call_recent(Method::POST, &path, Some(body))
-            .await?;
+        let answer = self.api.ask(&path, body).await?;
         losses::report(&answer, &report::displaced(&decode(&answer)?), self.is_json)
     }
 

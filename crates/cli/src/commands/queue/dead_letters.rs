@@ -1,7 +1,6 @@
 //! `tanda queue dead-letters`.
 
 use clap::Args;
-use hyper::Method;
 use serde_json::json;
 use tanda_api::dead_letters::{DeadLetterGroup, DeadLetterGroups};
 
@@ -68,7 +67,7 @@ async fn count(
     let (mut all, mut next) = (DeadLetterGroups::default(), Some(String::new()));
     while let Some(query) = next {
         let path = format!("{queue}/dead-letters?{filter}{query}");
-        let page: DeadLetterGroups = decode(&api.call_recent(Method::GET, &path, None).await?)?;
+        let page: DeadLetterGroups = decode(&api.read(&path).await?)?;
         all.examined += page.examined;
         page.groups.into_iter().for_each(|it| all.add(it));
         next = page

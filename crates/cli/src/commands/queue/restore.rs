@@ -62,7 +62,7 @@ pub(super) async fn run(args: RestoreArgs, mut target: Target) -> Result<(), Fai
     let path = |dry_run| format!("{queue}/restore?dry_run={dry_run}&all={}", args.all);
     let mut api = target.http()?;
     // An empty batch checks the permission and the queue before the file is read.
-    let checked = api.call_recent(Method::POST, &path(true), None).await;
+    let checked = api.post_empty(&path(true)).await;
     let mut total: RestoredMessages = decode(&checked.map_err(advise_creation)?)?;
     let mut backup = args.open(&total.vhost)?;
     let selected = backup.remaining();

@@ -63,7 +63,7 @@ pub(super) async fn run(args: UpdateArgs, mut target: Target) -> Result<(), Fail
     let (api, body) = (target.http()?, json!(given));
     let dry_run = format!("{queue}/settings/dry-run");
     if args.dry_run {
-        let answer = api.call_recent(Method::POST, &dry_run, Some(&body)).await?;
+        let answer = api.ask(&dry_run, &body).await?;
         return losses::report(&answer, &[], target.json);
     }
     if given.contains_key(&Setting::FairnessKey)
@@ -79,7 +79,7 @@ pub(super) async fn run(args: UpdateArgs, mut target: Target) -> Result<(), Fail
     };
     precheck.confirm(args.confirm).await?;
     let path = format!("{queue}/settings");
-    let settings = api.call_recent(Method::PATCH, &path, Some(&body)).await?;
+    let settings = api.call(Method::PATCH, &path, Some(&body)).await?;
     warnings::warn(&api, &given, decode(&settings)?).await;
     done(
         target.json,

@@ -109,7 +109,7 @@ impl Subject {
     ) -> Result<Value, Failure> {
         let queue = queue_path(target.take_vhost().as_deref(), &self.queue);
         let path = format!("{queue}/schedules/{}{suffix}", segment(&self.name));
-        target.http()?.call_recent(method, &path, body).await
+        target.http()?.call(method, &path, body).await
     }
 }
 
@@ -123,7 +123,7 @@ async fn list(args: ListArgs, mut target: Target) -> Result<(), Failure> {
     let (api, mut listing) = (target.http()?, Listing::new(describe::COLUMNS, &[]));
     let mut next = Some(first.clone());
     while let Some(path) = next {
-        let response = api.call_recent(Method::GET, &path, None).await?;
+        let response = api.read(&path).await?;
         let page: SchedulePage = decode(&response)?;
         let objects = response.get("schedules").and_then(Value::as_array);
         for (object, schedule) in objects.into_iter().flatten().zip(&page.schedules) {

@@ -1,7 +1,6 @@
 //! The options of a job that travel in headers.
 
 use clap::{Args, builder::NonEmptyStringValueParser};
-use hyper::Method;
 use tanda_api::settings::JobSettings;
 
 use crate::{
@@ -61,5 +60,5 @@ impl OptionArgs {
 
 async fn read_settings(queue: &str, mut target: Target) -> Result<JobSettings, Failure> {
     let path = queue_path(target.take_vhost().as_deref(), queue) + "/job-settings";
-    decode(&target.http()?.call_recent(Method::GET, &path, None).await?)
+    decode(&target.http()?.read(&path).await?)
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use hyper::Method;
 use serde::Serialize;
 use serde_json::Value;
 use tanda_api::{
@@ -41,7 +40,7 @@ impl TenantClient {
     /// `suffix` follows the tenant's path.
     pub(super) async fn read(&self, suffix: &str) -> Result<Value, Failure> {
         let path = format!("{}{suffix}", self.path);
-        let response = self.api.call_recent(Method::GET, &path, None).await?;
+        let response = self.api.read(&path).await?;
         // Without the body, the broker takes the placeholder for a tenant, which has nothing.
         if response.get("key").is_some_and(|it| it == KEY_IN_BODY) && self.key != KEY_IN_BODY {
             return Err(Failure::Refused(format!(

@@ -1,7 +1,6 @@
 //! `tanda tenant list`.
 
 use clap::{Args, builder::NonEmptyStringValueParser};
-use hyper::Method;
 use serde_json::json;
 use tanda_api::times::TenantList;
 use tanda_text::{durations, grouped};
@@ -42,7 +41,7 @@ pub(super) async fn run(args: ListArgs, mut target: Target) -> Result<(), Failur
         if args.selection.is_given() { 1000 } else { 100 },
         queue.unwrap_or_default()
     );
-    let response = target.http()?.call_recent(Method::GET, &path, None).await?;
+    let response = target.http()?.read(&path).await?;
     let list: TenantList = decode(&response)?;
     listing(&list).print(&args.selection, target.json)?;
     if list.omitted > 0 {

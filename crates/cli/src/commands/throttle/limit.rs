@@ -1,7 +1,6 @@
 //! `tanda throttle limit` and `tanda throttle overrides`.
 
 use clap::{Args, builder::NonEmptyStringValueParser};
-use hyper::Method;
 use serde_json::json;
 use tanda_api::{
     queue::{ThrottleCounts, ThrottleLimit},
@@ -56,10 +55,7 @@ pub(super) async fn set(mut args: LimitArgs, mut target: Target) -> Result<(), F
             _ => ThrottleCounts::Deliveries,
         }),
     });
-    let response = target
-        .http()?
-        .call_recent(Method::PUT, &path, Some(&body))
-        .await?;
+    let response = target.http()?.put(&path, &body).await?;
     let change: ThrottleLimitsChanged = decode(&response)?;
     let outcome = match (&*change.current.limits, &*change.previous_limits) {
         ([], []) => "had no override".to_owned(),
@@ -93,7 +89,7 @@ pub(super) async fn list(selection: Selection, mut target: Target) -> Result<(),
         "/api/tanda/throttle-limits{}",
         vhost_query(target.take_vhost().as_deref())
     );
-    let response = target.http()?.call_recent(Method::GET, &path, None).await?;
+    let response = target.http()?.read(&path).await?;
     let mut listing = Listing::new(&["THROTTLE", "BUCKET", "OVERRIDE"], &[]);
     for it in decode::<ThrottleOverrideList>(&response)?.overrides {
         let texts = [

@@ -127,17 +127,6 @@ impl HttpClient {
         self.call(Method::DELETE, path, None).await
     }
 
-    /// Calls a route whose `not_found` means that the broker lacks the route, not an object.
-    pub(crate) async fn call_recent(
-        &self,
-        method: Method,
-        path: &str,
-        request_body: Option<&Value>,
-    ) -> Result<Value, Failure> {
-        let answer = self.call_unless("not_found", method, path, request_body);
-        answer.await?.ok_or_else(missing_route)
-    }
-
     /// `None` if the broker refuses the request with this error code.
     pub(crate) async fn call_unless(
         &self,
@@ -201,7 +190,7 @@ impl HttpClient {
         }
     }
 
-    async fn call(
+    pub(crate) async fn call(
         &self,
         method: Method,
         path: &str,
@@ -363,6 +352,9 @@ pub(crate) fn refusal(status: StatusCode, value: &Value) -> Failure {
             ..tanda_api::Error::default()
         }
     });
+    if error.hint == tanda_api::NO_ROUTE || error.code == "method_not_allowed" {
+        return missing_route();
+    }
     let mut text = error.message;
     if text.is_empty() {
         text = format!("the HTTP API returned {status}");

@@ -53,7 +53,7 @@ async fn not_found(uri: Uri) -> Problem {
         StatusCode::NOT_FOUND,
         "not_found",
         format!("no endpoint at {}", uri.path()),
-        "GET /api/tanda/openapi.json lists the endpoints",
+        tanda_api::NO_ROUTE,
     )
 }
 
