@@ -60,7 +60,7 @@ pub(crate) async fn backup(args: BackupArgs, target: Target) -> Result<(), Failu
         )));
     }
     let mut api = target.http()?;
-    api.timeout = DOWNLOAD_TIMEOUT;
+    api.set_timeout(DOWNLOAD_TIMEOUT);
     let mut file = create_partial(&partial)
         .map_err(|error| Failure::io(format!("create {}", partial.display()), error))?;
     let written = write(&api, &mut file, &partial, &args.file).await;

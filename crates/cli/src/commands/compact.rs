@@ -34,7 +34,7 @@ pub(crate) struct CompactArgs {
 
 pub(crate) async fn run(args: CompactArgs, target: Target) -> Result<(), Failure> {
     let mut api = target.http()?;
-    api.timeout = api.timeout.max(REQUEST_TIMEOUT);
+    api.set_timeout(REQUEST_TIMEOUT);
     let started: Compaction = decode(&api.post_empty(PATH).await?)?;
     let mut reported = String::new();
     let mut report_at = Instant::now();

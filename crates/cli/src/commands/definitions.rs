@@ -56,7 +56,7 @@ async fn import(args: ImportArgs, mut target: Target) -> Result<(), Failure> {
     let path = path(base, &mut target);
     let document = read(&args.file, "import")?;
     let mut http = target.http()?;
-    http.timeout = IMPORT_TIMEOUT;
+    http.set_timeout(IMPORT_TIMEOUT);
     let answer = http.ask(&path, &document).await?;
     let report: ImportReport = decode(&answer)?;
     json_or_text(target.json, &answer, |out| {

@@ -8,7 +8,7 @@ mod target;
 pub(crate) mod token_file;
 
 pub(crate) use http_client::{
-    HttpAddress, HttpClient, KeepAlive, UpgradeDial, decode, queue_path, refusal, segment,
+    HttpAddress, HttpClient, UpgradeDial, decode, queue_path, refusal, segment,
 };
 pub(crate) use target::{
     Guard, Protocol, Target, TargetArgs, WhenLost, is_in_image, variable, variables,

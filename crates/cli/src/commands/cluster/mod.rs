@@ -115,7 +115,7 @@ pub(crate) async fn run(command: ClusterCommand, target: Target) -> Result<(), F
 async fn drain(args: DrainArgs, target: Target) -> Result<(), Failure> {
     let node = args.node;
     let (mut api, path) = (target.http()?, format!("{PATH}/nodes/{node}/drain"));
-    api.timeout = CHANGE_TIMEOUT;
+    api.set_timeout(CHANGE_TIMEOUT);
     let sentence = if args.cancel {
         api.delete(&path).await?;
         format!("node {node} may lead again")
@@ -142,7 +142,7 @@ async fn move_leader(args: MoveArgs, mut target: Target) -> Result<(), Failure> 
     );
     let body = json!({});
     // A copy takes as long as its queue needs.
-    api.timeout = Duration::MAX;
+    api.set_timeout(Duration::MAX);
     tokio::select! {
         result = api.put(&path, &body) => drop(result?),
         failure = follow_move(&api, vhost, &args.queue) => return Err(failure),

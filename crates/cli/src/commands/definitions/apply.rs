@@ -42,7 +42,7 @@ pub(super) async fn run(args: ApplyArgs, mut target: Target) -> Result<(), Failu
     let path = args.path(vhost.as_deref())?;
     let document = super::read(&args.file, "apply")?;
     let mut http = target.http()?;
-    http.timeout = IMPORT_TIMEOUT;
+    http.set_timeout(IMPORT_TIMEOUT);
     let answer = http.ask(&format!("{path}&dry_run=true"), &document).await?;
     let plan: ApplyReport = decode(&answer)?;
     let is_last = args.dry_run || plan.changes.is_empty() || !plan.refused.is_empty();

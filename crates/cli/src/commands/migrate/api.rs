@@ -3,13 +3,13 @@
 use std::{collections::BTreeMap, fmt, time::Duration};
 
 use bytes::Bytes;
-use hyper::{Method, StatusCode};
+use hyper::{Method, Request, StatusCode};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 use tanda_api::identity::{self, Identity};
 
 use super::{error::Error, source::connection::Counts};
-use crate::connect::{HttpClient, KeepAlive, refusal, segment};
+use crate::connect::{HttpClient, refusal, segment};
 
 /// RabbitMQ takes long to list many objects.
 const TIMEOUT: Duration = Duration::from_mins(2);
@@ -19,7 +19,7 @@ const COLUMNS: &str = "vhost,name,type,durable,auto_delete,exclusive,arguments,\
     message_stats.ack,message_stats.deliver_no_ack,message_stats.get_no_ack";
 
 pub(super) struct Api {
-    client: KeepAlive,
+    client: HttpClient,
     /// RabbitMQ's `management.path_prefix`.
     prefix: String,
     /// The value of `--vhost`.
@@ -67,9 +67,9 @@ pub(super) type Queues = BTreeMap<QueueName, Queue>;
 
 impl Api {
     pub(super) fn of_target(mut client: HttpClient, vhost: Option<String>) -> Self {
-        client.timeout = TIMEOUT;
+        client.set_timeout(TIMEOUT);
         Self {
-            client: KeepAlive::new(client),
+            client,
             prefix: String::new(),
             vhost,
             role: "Tanda",
@@ -118,15 +118,13 @@ impl Api {
         body: Bytes,
     ) -> Result<Bytes, Error> {
         let (path, flag) = (format!("{}{path}", self.prefix), self.flag);
-        let (status, body) = self
-            .client
-            .send(method, &path, body)
-            .await
-            .map_err(|cause| {
-                Error::Unavailable(format!(
-                    "cannot reach the HTTP API of {self} ({flag}): {cause}"
-                ))
-            })?;
+        let request = Request::builder().method(method).uri(&path);
+        let response = self.client.send(request, body).await.map_err(|cause| {
+            Error::Unavailable(format!(
+                "cannot reach the HTTP API of {self} ({flag}): {cause}"
+            ))
+        })?;
+        let (status, body) = (response.status(), response.into_body());
         if status.is_success() {
             return Ok(body);
         }

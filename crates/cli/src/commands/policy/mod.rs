@@ -200,7 +200,7 @@ impl Remote {
     }
 
     async fn dry_run(mut self, action: &str, body: &Value) -> Result<(), Failure> {
-        self.api.timeout = DRY_RUN_TIMEOUT;
+        self.api.set_timeout(DRY_RUN_TIMEOUT);
         let path = self.precheck(action, body).path;
         let answer = self.api.ask(&path, body).await?;
         losses::report(&answer, &report::displaced(&decode(&answer)?), self.is_json)

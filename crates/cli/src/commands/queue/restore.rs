@@ -8,13 +8,13 @@ use std::{
 
 use bytes::Bytes;
 use clap::Args;
-use hyper::Method;
+use hyper::Request;
 use serde_json::json;
 use tanda_api::import::RestoredMessages;
 use tanda_runtime::recovery::queue_backup::{QueueBackup, QueueBackupError, Selection};
 
 use crate::{
-    connect::{KeepAlive, Target, decode, queue_path, refusal},
+    connect::{HttpClient, Target, decode, queue_path, refusal},
     failure::Failure,
     input::ConfirmArgs,
     output::{Progress, done},
@@ -81,8 +81,7 @@ pub(super) async fn run(args: RestoreArgs, mut target: Target) -> Result<(), Fai
         args.confirm
             .ask(&format!("restore queue {into:?}"), &question)?;
     }
-    api.timeout = BATCH_TIMEOUT;
-    let api = KeepAlive::new(api);
+    api.set_timeout(BATCH_TIMEOUT);
     let mut progress = Progress::new("processed");
     while backup.remaining() > 0 {
         let batch = backup.next_batch().map_err(|it| args.unusable(&it))?;
@@ -173,12 +172,13 @@ fn advise_creation(failure: Failure) -> Failure {
 }
 
 /// Repeating a batch is safe, because the broker skips the messages that it has.
-async fn send(api: &KeepAlive, path: &str, batch: Bytes) -> Result<RestoredMessages, Failure> {
+async fn send(api: &HttpClient, path: &str, batch: Bytes) -> Result<RestoredMessages, Failure> {
     let mut failed_at = None;
     loop {
-        let failure = match api.send(Method::POST, path, batch.clone()).await {
-            Ok((status, body)) => {
-                let body = serde_json::from_slice(&body).unwrap_or_default();
+        let failure = match api.send(Request::post(path), batch.clone()).await {
+            Ok(response) => {
+                let status = response.status();
+                let body = serde_json::from_slice(response.body()).unwrap_or_default();
                 if status.is_success() {
                     return decode(&body);
                 }

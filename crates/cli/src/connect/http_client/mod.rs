@@ -1,9 +1,6 @@
 //! Client for the broker's HTTP API.
-//!
-//! Each request has its own connection, timeout and size limit.
 
 mod address;
-mod keep_alive;
 mod long_key;
 mod upgrade;
 
@@ -22,7 +19,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tanda_api::{ErrorResponse, RabbitError, definitions::ImportReport, partial};
 use tanda_client::Tls;
-use tanda_http::{Connection, Error, Stream, read_body};
+use tanda_http::{Connection, Error, Pool, Stream, read_body};
 use tokio::time::timeout;
 
 use crate::{
@@ -31,7 +28,6 @@ use crate::{
     text::note,
 };
 pub(crate) use address::HttpAddress;
-pub(crate) use keep_alive::KeepAlive;
 pub(crate) use tanda_http::percent_encode as segment;
 pub(crate) use upgrade::UpgradeDial;
 
@@ -45,8 +41,8 @@ pub(crate) struct HttpClient {
     credentials: Option<Credentials>,
     tls: Option<Tls>,
     guard: Option<Arc<Guard>>,
-    /// Covers connecting and the response.
-    pub(crate) timeout: Duration,
+    pool: Arc<Pool>,
+    timeout: Duration,
 }
 
 impl HttpClient {
@@ -61,8 +57,18 @@ impl HttpClient {
             credentials,
             tls,
             guard: guard.map(Arc::new),
+            pool: Arc::new(Pool::new(TIMEOUT, RESPONSE_BYTES_MAX)),
             timeout: TIMEOUT,
         }
+    }
+
+    pub(crate) fn set_timeout(&mut self, timeout: Duration) {
+        self.pool = Arc::new(Pool::new(timeout, RESPONSE_BYTES_MAX));
+        self.timeout = timeout;
+    }
+
+    pub(crate) fn authority(&self) -> &str {
+        &self.address.authority
     }
 
     /// Fails if the address may belong to another broker than the user named. Every request does
@@ -248,18 +254,24 @@ impl HttpClient {
             Some((path, body)) => (path.as_str(), Some(body)),
             None => (path, request_body),
         };
-        let exchange = async {
-            let mut connection = self.connect().await?;
-            let mut request = self.with_headers(Request::builder().method(method).uri(path))?;
-            if request_body.is_some() {
-                request = request.header(header::CONTENT_TYPE, "application/json");
-            }
-            let request =
-                request.body(request_body.map_or_else(Bytes::new, |it| it.to_string().into()))?;
-            connection.fetch(request, RESPONSE_BYTES_MAX).await
-        };
-        let response = self.in_time(exchange).await;
+        let mut request = Request::builder().method(method).uri(path);
+        if request_body.is_some() {
+            request = request.header(header::CONTENT_TYPE, "application/json");
+        }
+        let body = request_body.map_or_else(Bytes::new, |it| it.to_string().into());
+        let response = self.send(request, body).await;
         response.map_err(|cause| self.unreachable(cause))
+    }
+
+    /// Sends a request as it is. The caller has run [`Self::check_broker`].
+    pub(crate) async fn send(
+        &self,
+        request: request::Builder,
+        body: Bytes,
+    ) -> Result<Response<Bytes>, Error> {
+        let request = self.with_headers(request)?.body(body)?;
+        let response = self.pool.fetch(request, || self.dial()).await;
+        response.map_err(|error| error.cause)
     }
 
     /// Sends a request. Returns the response head, and the connection to keep while the body is
@@ -268,18 +280,17 @@ impl HttpClient {
         &self,
         request: request::Builder,
     ) -> Result<(Response<Incoming>, Connection), Error> {
-        let mut connection = self.connect().await?;
+        let mut connection = Connection::open(self.dial().await?).await?;
         let request = self.with_headers(request)?.body(Bytes::new())?;
         Ok((connection.send(request).await?, connection))
     }
 
-    async fn connect(&self) -> Result<Connection, Error> {
+    async fn dial(&self) -> io::Result<Box<dyn Stream>> {
         let socket = tanda_http::tcp::connect(&self.address.authority).await?;
-        let stream: Box<dyn Stream> = match &self.tls {
+        Ok(match &self.tls {
             None => Box::new(socket),
             Some(tls) => Box::new(Box::pin(tls.encrypt(self.address.host(), socket)).await?),
-        };
-        Connection::open(stream).await
+        })
     }
 
     async fn in_time<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
@@ -403,7 +414,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, _) = HttpAddress::parse(&listener.local_addr().unwrap().to_string()).unwrap();
         let mut client = HttpClient::new(address, None, None, None);
-        client.timeout = Duration::from_mins(2);
+        client.set_timeout(Duration::from_mins(2));
         // Returns the stream, so that the connection stays open.
         let server = async {
             let (mut stream, _) = listener.accept().await.unwrap();

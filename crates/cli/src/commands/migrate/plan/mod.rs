@@ -137,7 +137,7 @@ impl Plan {
         let text = "deleted on Tanda or new at the source since the import; --reimport adds them";
         report.differs.extend(finding(text, missing));
         document.report_grants(&target.names("users"), &mut report);
-        http.timeout = IMPORT_TIMEOUT;
+        http.set_timeout(IMPORT_TIMEOUT);
         report.add_import(decode(&http.ask(DRY_RUN_PATH, &document.0).await?)?);
         let has_new_queues = document
             .entries()
