@@ -108,7 +108,7 @@ fn a_rejected_request_exits_1_with_the_reason() {
         ("queue create q", "exists already"),
         ("queue create x.dlq", ".dlq"),
         ("send q.dlq x", ".dlq"),
-        ("queue delete q.dlq --yes", ".dlq"),
+        ("queue delete q.dlq --yes", "together with its parent"),
     ] {
         let ran = broker.run(line);
         assert_eq!(ran.code, 1, "{line}: {ran:?}");

@@ -99,15 +99,15 @@ fn without_the_right_key_commands_say_what_to_do() {
         assert!(!ran.err.contains("another-key"), "{line}: {ran:?}");
     }
     let (_, secret) = guarded.key("worker --grant consume:orders");
-    for line in [
-        "send orders x",
-        "queue delete orders --yes",
-        "key list",
-        "config list",
+    for (line, said) in [
+        ("send orders x", "does not allow"),
+        ("config list", "does not allow"),
+        ("queue delete orders --yes", "tanda key --help"),
+        ("key list", "tanda key --help"),
     ] {
         let ran = guarded.run(&secret, line);
         assert_eq!(ran.code, 1, "{line}: {ran:?}");
-        assert!(ran.err.contains("does not allow"), "{line}: {ran:?}");
+        assert!(ran.err.contains(said), "{line}: {ran:?}");
     }
     let ran = guarded.run(&secret, "queue explain orders");
     assert_eq!(ran.code, 1, "{ran:?}");

@@ -145,7 +145,7 @@ fn a_command_that_needs_http_says_so_and_uses_no_other_address() {
             command.args(line.split_whitespace()).args(flags);
             command.envs(variables.iter().copied());
             command.current_dir(directory.path());
-            let ran = run(command, b"");
+            let ran = run(command, b"a-password\n");
             let is_told = ran.err.contains("HTTP API") && ran.err.contains(said);
             if ran.code == 0 || !is_told || !named.take_requests().is_empty() {
                 wrong.push(format!("{line} {flags:?} {variables:?}: {}", ran.err));

@@ -69,7 +69,7 @@ fn the_log_says_what_happened_to_keys_and_no_secret() {
     printed(&ask(&broker, &second, "key revoke k1"));
     let wrong = "tanda_0000000000000000000000000000000000000000000";
     for key in [BOOTSTRAP, wrong] {
-        assert_ne!(ask(&broker, key, "queue list").code, 0);
+        assert_ne!(ask(&broker, key, "config list").code, 0);
     }
     let get = |login: &str| status(&broker, "GET /api/tanda/node", login);
     assert_eq!(get(&bearer(&second)), 200);
@@ -107,8 +107,7 @@ fn changes_over_http_name_the_user() {
     let dir = TempDir::new();
     let broker = start(&dir);
     for user in ["anna --tag administrator", "bert --tag management"] {
-        let http = &broker.http;
-        let line = format!("user create {user} --password pw-of-both --http {http}");
+        let line = format!("user create {user} --password pw-of-both");
         printed(&ask(&broker, BOOTSTRAP, &line));
     }
     let [anna, bert] = ["anna:pw-of-both", "bert:pw-of-both"].map(basic_auth);

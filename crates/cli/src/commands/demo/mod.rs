@@ -68,9 +68,10 @@ pub(crate) struct DemoArgs {
 pub(crate) async fn run(args: DemoArgs, mut target: Target) -> Result<(), Failure> {
     let vhost = target.take_vhost();
     let mut stop = StopSignals::listen()?;
-    let client = target.connect().await?;
     let http = target.http()?;
-    http.check_broker().await?;
+    // Without the HTTP API, the demo must leave no queues behind.
+    http.status("/healthz").await?;
+    let client = target.connect().await?;
     create_queues(&client).await?;
     count_types(&http, vhost.as_deref()).await?;
     let exchange = create_exchange(&http, vhost.as_deref()).await?;
