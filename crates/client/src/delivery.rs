@@ -16,10 +16,10 @@ use tokio::time::Instant;
 
 use crate::driver::feed::Source;
 use crate::error::RequestError;
+use crate::fila::shell::Fila;
 use crate::lease::Lease;
 use crate::message_id::MessageId;
 use crate::settle::{Settlement, extend};
-use crate::shell::Fila;
 use crate::worker::CancelCause;
 
 /// The broker takes a postponement without a delay for a failure.

@@ -12,9 +12,9 @@ use tanda_wire::fila::resume::{DeliveryName, HeldDelivery};
 use tokio::time::Instant;
 
 use crate::error::RequestError;
+use crate::fila::shell::job::SettleKind;
+use crate::fila::shell::resume::Resume;
 use crate::message::whole_ms;
-use crate::shell::job::SettleKind;
-use crate::shell::resume::Resume;
 
 const SWEEP_LEN_MIN: usize = 1024;
 

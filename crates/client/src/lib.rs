@@ -110,7 +110,6 @@
 
 pub mod admin;
 pub mod amaquet;
-pub mod core;
 pub mod fire;
 #[cfg(feature = "management")]
 pub mod jobs;
@@ -123,6 +122,7 @@ mod default_name;
 mod delivery;
 mod driver;
 mod error;
+mod fila;
 mod lease;
 mod log;
 mod message;
@@ -133,7 +133,6 @@ mod producer;
 mod property_key;
 mod settle;
 mod shared_error;
-mod shell;
 mod state;
 mod subscription;
 mod throttle;
@@ -147,6 +146,7 @@ pub use consumer::{Consumer, Subscribe};
 pub use delivery::Delivery;
 pub use driver::dial::Dial;
 pub use error::{ConnectError, Rejection, RequestError, SubscriptionError};
+pub use fila::core;
 pub use message::Message;
 pub use message_id::{MessageId, ParseMessageIdError};
 pub use policy::{OverloadRetry, ReconnectPolicy};

@@ -11,12 +11,12 @@ use tanda_wire::fila::enqueue::{EnqueueItem, EnqueueWriter};
 
 use crate::driver::{Handle, Response};
 use crate::error::RequestError;
+use crate::fila::shell::Fila;
+use crate::fila::shell::job::{EnqueueJob, Job, Responder, SendResult};
+use crate::fila::shell::retry::Retry;
 use crate::message::Message;
 use crate::message_id::MessageId;
 use crate::policy::OverloadRetry;
-use crate::shell::Fila;
-use crate::shell::job::{EnqueueJob, Job, Responder, SendResult};
-use crate::shell::retry::Retry;
 use crate::trace::Span;
 
 /// The broker's confirmation: the message is on disk.

@@ -18,12 +18,12 @@ use crate::delivery::Delivery;
 use crate::driver::feed::Source;
 use crate::driver::{Handle, Response};
 use crate::error::RequestError;
+use crate::fila::shell::Fila;
+use crate::fila::shell::job::{Job, Responder, SettleJob, SettleKind, SettleResult};
+use crate::fila::shell::retry::Retry;
 use crate::lease::Lease;
 use crate::message::whole_ms;
 use crate::message_id::MessageId;
-use crate::shell::Fila;
-use crate::shell::job::{Job, Responder, SettleJob, SettleKind, SettleResult};
-use crate::shell::retry::Retry;
 
 /// The time between a worker's attempts to settle or renew a delivery.
 const RETRY_DELAY: Duration = Duration::from_millis(250);

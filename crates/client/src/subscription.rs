@@ -12,11 +12,11 @@ use futures_core::Stream;
 use crate::delivery::Delivery;
 use crate::driver::feed::{Incoming, Reader};
 use crate::error::SubscriptionError;
+use crate::fila::shell::control::Control;
+use crate::fila::shell::protocol::Fila;
+use crate::fila::shell::subscriber::DeliveryFrame;
 use crate::lease::Lease;
 use crate::log::Log;
-use crate::shell::control::Control;
-use crate::shell::protocol::Fila;
-use crate::shell::subscriber::DeliveryFrame;
 
 /// The messages of one subscription. Read them with [`next`](Self::next),
 /// [`next_batch`](Self::next_batch) or as a [`Stream`].

@@ -20,9 +20,9 @@ use tanda_wire::fila::{Body, ErrorCode};
 
 use crate::driver::{Handle, Response};
 use crate::error::RequestError;
-use crate::shell::Fila;
-use crate::shell::job::{CallJob, CallResult, Job};
-use crate::shell::retry::Retry;
+use crate::fila::shell::Fila;
+use crate::fila::shell::job::{CallJob, CallResult, Job};
+use crate::fila::shell::retry::Retry;
 
 pub use cluster::{
     ClusterStatus, NodeInfo, NodeState, QueueRoute, Rebalancing, SetRebalancingTo, ShardRoute,

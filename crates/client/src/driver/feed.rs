@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::handle::Handle;
 use super::{Protocol, SubscriptionId};
-use crate::core::CreditWindow;
+use crate::fila::core::CreditWindow;
 
 /// A protocol whose subscriptions have credit.
 pub(crate) trait CreditProtocol: Protocol {

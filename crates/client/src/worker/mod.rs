@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use crate::consumer::Subscribe;
 use crate::delivery::Delivery;
 use crate::error::{RequestError, SubscriptionError};
-use crate::shell::linger::Linger;
+use crate::fila::shell::linger::Linger;
 use crate::subscription::Subscription;
 use crate::throttle::Throttle;
 pub use failure::{CancelCause, HandlerError, PermanentError};

@@ -17,9 +17,9 @@ use tokio::time::{Instant, sleep, timeout};
 use super::failure::{CancelCause, PermanentError, describe};
 use crate::delivery::Delivery;
 use crate::error::RequestError;
+use crate::fila::shell::control::Control;
+use crate::fila::shell::linger::Linger;
 use crate::message::JOB_NAME_HEADER;
-use crate::shell::control::Control;
-use crate::shell::linger::Linger;
 use crate::trace::Span;
 
 /// What the tasks of one worker share.

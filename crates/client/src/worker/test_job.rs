@@ -16,12 +16,12 @@ use super::RENEW_INTERVAL;
 use super::processor::Processor;
 use crate::delivery::Delivery;
 use crate::driver::{Handle, TaskCommand, feed};
+use crate::fila::shell::client_state::ClientState;
+use crate::fila::shell::job::{Job, Responder, SettleJob, SettleKind};
 use crate::lease::{Lease, Origin, unix_ms};
 use crate::log::Log;
 use crate::message::{HeaderNames, Message};
 use crate::policy::OverloadRetry;
-use crate::shell::client_state::ClientState;
-use crate::shell::job::{Job, Responder, SettleJob, SettleKind};
 use crate::trace::Tracer;
 
 const LEASE_MS: u64 = 30_000;

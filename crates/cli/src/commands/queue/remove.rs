@@ -11,7 +11,7 @@ use crate::{
     failure::Failure,
     input::ConfirmArgs,
     output::Output,
-    resources::{jobs::Jobs, messages::FilterArgs},
+    resources::{messages::FilterArgs, tasks::Jobs},
     text::counted,
 };
 

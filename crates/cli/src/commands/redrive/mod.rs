@@ -13,8 +13,8 @@ use crate::{
     output::{Selection, json_or_text},
     resources::{
         dead_letters::{DEAD_LETTER_SUFFIX, EXPIRED, Source, SourceFinder, Subset},
-        jobs::Jobs,
         messages::FilterArgs,
+        tasks::Jobs,
     },
     text::{counted, note},
 };

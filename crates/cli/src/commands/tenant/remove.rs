@@ -26,7 +26,7 @@ use crate::{
     output::{Output, json_or_text},
     resources::{
         job_batches::JobBatches,
-        jobs::Jobs,
+        tasks::Jobs,
         throttles::{limits_path, overrides_table},
     },
     text::{Table, counted, note},

@@ -9,7 +9,7 @@ use tanda_wire::fila::settle::AckBatch;
 use tokio::runtime::Builder;
 
 use super::*;
-use crate::shell::linger::Linger;
+use crate::fila::shell::linger::Linger;
 use crate::{Delivery, HandlerError};
 
 /// With this gap, a handler counts as quick on any machine.

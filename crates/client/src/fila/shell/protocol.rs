@@ -19,16 +19,16 @@ use super::siblings::Role;
 use super::subscriber::DeliveryFrame;
 use super::subscribers::Subscribers;
 use super::subscription_errors::{resubscribe_error, subscription_error};
-use crate::core::{Event, Failure};
 use crate::driver::feed::CreditProtocol;
 use crate::driver::nodes::Redirect;
 use crate::driver::{Backlog, ConnectionCore, Handle, Loss, Protocol, SubscriptionId};
 use crate::error::{Rejection, RequestError, SubscriptionError};
+use crate::fila::core::{Event, Failure};
 use crate::lease::Lease;
 use crate::log::Log;
 use crate::policy::OverloadRetry;
 
-type Connection = crate::core::Connection<InFlight>;
+type Connection = crate::fila::core::Connection<InFlight>;
 
 #[derive(Debug)]
 pub(crate) struct Fila {

@@ -4,9 +4,9 @@ use bytes::BytesMut;
 use tanda_wire::fila::{Capabilities, Opcode};
 
 use super::job::InFlight;
-use crate::core::{Connection, ConnectionConfig, Event, ProtocolError};
 use crate::driver::{ConnectionCore, PendingRequest};
 use crate::error::ConnectError;
+use crate::fila::core::{Connection, ConnectionConfig, Event, ProtocolError};
 use crate::token::TokenLogin;
 
 #[derive(Debug, Clone, Default)]

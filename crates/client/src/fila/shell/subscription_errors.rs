@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::core::Failure;
 use crate::error::{RequestError, SubscriptionError};
+use crate::fila::core::Failure;
 
 pub(super) fn subscription_error(failure: Failure) -> SubscriptionError {
     match failure {

@@ -11,7 +11,7 @@ use super::subscriber::Subscriber;
 use crate::driver::{SubscriptionId, Subscriptions};
 use crate::error::SubscriptionError;
 
-type Connection = crate::core::Connection<InFlight>;
+type Connection = crate::fila::core::Connection<InFlight>;
 
 #[derive(Debug, Default)]
 pub(super) struct Subscribers {

@@ -8,7 +8,7 @@ use tanda_wire::fila::field::Field;
 use tanda_wire::fila::frame::HEADER_BYTES;
 use tanda_wire::fila::resume::Resumption;
 
-use crate::core::Connection;
+use crate::fila::core::Connection;
 use crate::lease::{Lease, Origin};
 use crate::policy::random;
 
