@@ -13,7 +13,7 @@ use clap::{
 use tanda_text::{escape_controls, escape_lines, redact_url};
 
 use crate::{
-    connect::{TargetArgs, login::SHORT_NAMES},
+    connect::{TargetArgs, login::PREFERRED_FLAGS},
     failure::Failure,
     help,
 };
@@ -101,18 +101,18 @@ fn add_flags(parent: &str, command: Command, flags: &[Arg]) -> Command {
     }
 }
 
-/// Makes enumerations ignore case, and gives the login flags their short names where possible.
+/// Makes enumerations ignore case, and gives the login flags their preferred names where possible.
 fn adapt(command: Command) -> Command {
     let longs = command.get_arguments().filter_map(Arg::get_long);
     let taken: Vec<String> = longs.map(str::to_owned).collect();
     let adapt_arg = |mut arg: Arg| {
-        let names = SHORT_NAMES
+        let names = PREFERRED_FLAGS
             .iter()
             .find(|(long, _)| arg.get_long() == Some(long));
-        if let Some((long, short)) = names
-            && !taken.iter().any(|name| name == short)
+        if let Some((long, preferred)) = names
+            && !taken.iter().any(|name| name == preferred)
         {
-            arg = arg.long(short).alias(long);
+            arg = arg.long(preferred).alias(long);
         }
         // Otherwise a secret that starts with a hyphen would be reported as an unknown flag.
         if arg.get_long().is_some_and(is_secret_flag) {

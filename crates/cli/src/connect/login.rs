@@ -22,9 +22,9 @@ const USER_ENV: &str = "TANDA_USER";
 const PASSWORD_ENV: &str = "TANDA_PASSWORD";
 const PASSWORD_FILE_ENV: &str = "TANDA_PASSWORD_FILE";
 
-/// Shorter names for these flags, used in every command that has no flag of its own with that name.
+/// Each login flag, with the name that it has unless the command has its own flag of that name.
 /// For example, `user create --password` is the new user's password.
-pub(crate) const SHORT_NAMES: [(&str, &str); 3] = [
+pub(crate) const PREFERRED_FLAGS: [(&str, &str); 3] = [
     ("username", "user"),
     ("login-password", "password"),
     ("login-password-file", "password-file"),

@@ -48,7 +48,7 @@ pub(crate) fn choose(loaded: &mut Loaded, environment: &RabbitMqEnvironment) -> 
     config.data_dir = match &*source {
         _ if config.ephemeral => return Ok(()),
         Source::Default => data_dir(environment, warnings)?,
-        // The images up to 0.1.4 overrode the file with a variable.
+        // Starting on the file's empty directory would look like a loss of all data.
         Source::File(file) if !has_data(&config.data_dir)? && has_data(OWN.as_ref())? => {
             warnings.push(format!(
                 "data_dir in {file} is not used, because only {OWN} has data; move the data, or \

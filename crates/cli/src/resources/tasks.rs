@@ -1,4 +1,4 @@
-//! Runs redrives and removals, which are jobs of the HTTP API.
+//! Runs redrives and removals, the tasks that the HTTP API calls jobs.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ use crate::{
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(250);
 
-/// One queue's jobs of one kind. Every kind has the fields of [`Job`] that this type reads.
-pub(crate) struct Jobs {
+/// One queue's tasks of one kind. Every kind has the fields of [`Job`] that this type reads.
+pub(crate) struct Tasks {
     api: HttpClient,
     /// `redrive` or `removal`.
     noun: &'static str,
@@ -32,19 +32,19 @@ pub(crate) struct Running {
     pub(crate) is_partial: bool,
 }
 
-impl Jobs {
+impl Tasks {
     pub(crate) fn new(api: HttpClient, queue_path: &str, noun: &'static str) -> Self {
         let path = format!("{queue_path}/{noun}s");
         Self { api, noun, path }
     }
 
-    /// Runs a job to its end. A stop signal cancels it.
+    /// Runs a task to its end. A stop signal cancels it.
     pub(crate) async fn run(&self, start: &impl Serialize) -> Result<Value, Failure> {
         self.run_until(start, StopSignals::listen()?.arrived())
             .await
     }
 
-    /// Runs a job to its end, or cancels it when `stop` completes.
+    /// Runs a task to its end, or cancels it when `stop` completes.
     pub(crate) async fn run_until(
         &self,
         start: &impl Serialize,
@@ -55,30 +55,30 @@ impl Jobs {
         let mut progress = Progress::new("examined");
         let mut interval = POLL_INTERVAL_MIN;
         loop {
-            let job: Job = decode(&response)?;
-            if job.state != State::Running {
+            let task: Job = decode(&response)?;
+            if task.state != State::Running {
                 return Ok(response);
             }
-            progress.at(job.examined, Some(job.total));
+            progress.at(task.examined, Some(task.total));
             tokio::select! {
-                () = &mut stop => return self.cancel(&job.id).await,
+                () = &mut stop => return self.cancel(&task.id).await,
                 () = sleep(interval) => interval = POLL_INTERVAL_MAX.min(2 * interval),
             }
-            response = self.api.read(&self.path_of(&job.id)).await?;
+            response = self.api.read(&self.path_of(&task.id)).await?;
         }
     }
 
-    /// Fails unless an ended job did all of its work.
-    pub(crate) fn check(&self, job: Job) -> Result<(), Failure> {
+    /// Fails unless an ended task did all of its work.
+    pub(crate) fn check(&self, task: Job) -> Result<(), Failure> {
         let noun = self.noun;
-        match job.error {
+        match task.error {
             Some(error) => Err(Failure::Refused(format!("the {noun} stopped: {error}"))),
-            None if job.state == State::Done => Ok(()),
-            None => Err(Failure::Refused(format!("the {noun} was {}", job.state))),
+            None if task.state == State::Done => Ok(()),
+            None => Err(Failure::Refused(format!("the {noun} was {}", task.state))),
         }
     }
 
-    /// Cancels the oldest of the [`Self::running`] jobs.
+    /// Cancels the oldest of the [`Self::running`] tasks.
     pub(crate) async fn cancel_running(&self, origin: Option<&str>) -> Result<Value, Failure> {
         self.cancel(&self.running(origin).await?.oldest.id).await
     }
@@ -87,14 +87,14 @@ impl Jobs {
         self.api.delete(&self.path_of(id)).await
     }
 
-    /// Omits dry runs. With `origin`, a job must have that filter.
+    /// Omits dry runs. With `origin`, a task must have that filter.
     pub(crate) async fn running(&self, origin: Option<&str>) -> Result<Running, Failure> {
         let noun = self.noun;
         let (list, missing) = self.api.read_partial(&self.path).await?;
-        let mut jobs: Vec<Job> = decode(list.get(format!("{noun}s")).unwrap_or(&Value::Null))?;
-        jobs.retain(|it| origin.is_none() || it.origin.as_deref() == origin);
-        jobs.retain(|it| it.state == State::Running && !it.dry_run);
-        let mut running = jobs.into_iter();
+        let mut tasks: Vec<Job> = decode(list.get(format!("{noun}s")).unwrap_or(&Value::Null))?;
+        tasks.retain(|it| origin.is_none() || it.origin.as_deref() == origin);
+        tasks.retain(|it| it.state == State::Running && !it.dry_run);
+        let mut running = tasks.into_iter();
         match (running.next(), missing) {
             (Some(oldest), missing) => Ok(Running {
                 oldest,
@@ -111,7 +111,7 @@ impl Jobs {
         }
     }
 
-    /// The running and recently ended jobs.
+    /// The running and recently ended tasks.
     pub(crate) async fn list(&self) -> Result<Value, Failure> {
         self.api.read_and_warn(&self.path).await
     }

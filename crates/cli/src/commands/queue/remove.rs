@@ -11,7 +11,7 @@ use crate::{
     failure::Failure,
     input::ConfirmArgs,
     output::Output,
-    resources::{messages::FilterArgs, tasks::Jobs},
+    resources::{messages::FilterArgs, tasks::Tasks},
     text::counted,
 };
 
@@ -66,7 +66,7 @@ pub(super) async fn run(args: RemoveArgs, mut target: Target) -> Result<(), Fail
     }
     let name = args.name;
     let path = queue_path(target.take_vhost().as_deref(), &name);
-    let removals = Jobs::new(target.http()?, &path, "removal");
+    let removals = Tasks::new(target.http()?, &path, "removal");
     if args.cancel {
         let id = match args.removal {
             Some(id) => id,
@@ -111,7 +111,7 @@ pub(super) async fn run(args: RemoveArgs, mut target: Target) -> Result<(), Fail
 }
 
 /// Fails if several removals are running, because the others may belong to other tenants.
-async fn only_running(removals: &Jobs) -> Result<String, Failure> {
+async fn only_running(removals: &Tasks) -> Result<String, Failure> {
     let running = removals.running(None).await?;
     let problem = match (running.others.is_empty(), running.is_partial) {
         (true, false) => return Ok(running.oldest.id),

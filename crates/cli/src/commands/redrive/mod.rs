@@ -14,7 +14,7 @@ use crate::{
     resources::{
         dead_letters::{DEAD_LETTER_SUFFIX, EXPIRED, Source, SourceFinder, Subset},
         messages::FilterArgs,
-        tasks::Jobs,
+        tasks::Tasks,
     },
     text::{counted, note},
 };
@@ -110,7 +110,7 @@ pub(crate) async fn run(args: RedriveArgs, mut target: Target) -> Result<(), Fai
     };
     let source = flags.source(&finder).await?;
     let source = source.ok_or_else(|| forbidden(&name))?;
-    let redrives = Jobs::new(api, &queue_path(vhost.as_deref(), &source.queue), "redrive");
+    let redrives = Tasks::new(api, &queue_path(vhost.as_deref(), &source.queue), "redrive");
     if flags.list {
         return list::print(redrives.list().await?, &args.selection, target.json);
     }

@@ -26,7 +26,7 @@ use crate::{
     output::{Output, json_or_text},
     resources::{
         job_batches::JobBatches,
-        tasks::Jobs,
+        tasks::Tasks,
         throttles::{limits_path, overrides_table},
     },
     text::{Table, counted, note},
@@ -293,7 +293,7 @@ impl Remover<'_> {
 
     /// The messages' deduplication keys go with the history.
     async fn remove_messages(&mut self, queue: &TenantQueue) -> Result<(), Failure> {
-        let removals = Jobs::new(self.client.api.clone(), &self.path_of(queue), "removal");
+        let removals = Tasks::new(self.client.api.clone(), &self.path_of(queue), "removal");
         let start = StartRemoval {
             filter: Filter {
                 fairness_key: Some(self.client.key.clone()),
