@@ -78,7 +78,7 @@ async fn revoke(state: Api, auth: AuthContext, Path(id): Path<String>) -> EmptyA
     let request = admin_call::RevokeApiKey { id };
     let revoked = state.client.ask(request).await?;
     let key = revoked.map_err(|ApiKeyNotFound| no_key())?;
-    auth.audit_success("RevokeApiKey", &key.id.to_string());
+    auth.audit_success("RevokeApiKey", &format!("{} {}", key.id, key.name));
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -128,7 +128,8 @@ async fn create(
     } else {
         state.client.ask(admin_call::CreateApiKey { new }).await?
     };
-    let key_id = created.map_err(key_refused)?.id.to_string();
+    let created = created.map_err(key_refused)?;
+    let key_id = created.id.to_string();
     if !grants.is_empty() {
         let id = key_id.clone();
         if let Err(error) = state.client.ask(admin_call::SetAcl { id, grants }).await? {
@@ -138,8 +139,14 @@ async fn create(
             return Err(grants_refused(&error));
         }
     }
-    let bound = vhost.as_ref().map(|it| format!("{key_id} in {it}"));
-    auth.audit_success("CreateApiKey", bound.as_ref().unwrap_or(&key_id));
+    let kind = if created.is_superadmin {
+        "superadmin "
+    } else {
+        ""
+    };
+    let mut object = format!("{kind}{key_id} {}", created.name);
+    object.extend(vhost.as_ref().map(|it| format!(" in {it}")));
+    auth.audit_success("CreateApiKey", &object);
     let key = secret.reveal().to_owned();
     Ok((StatusCode::CREATED, Json(CreatedKey { key_id, key, vhost })))
 }
