@@ -7,7 +7,12 @@ use std::pin::Pin;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::{Request, Response, body::Incoming, client::conn::http1};
+use hyper::{
+    Request, Response, StatusCode,
+    body::Incoming,
+    client::conn::http1,
+    header::{CONNECTION, HeaderValue, UPGRADE},
+};
 use hyper_util::rt::TokioIo;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::{
@@ -19,6 +24,11 @@ pub use pool::{FetchError, Pool};
 
 /// Why no complete response arrived.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;
+
+/// A connection that has switched to another protocol.
+pub type Upgraded = TokioIo<hyper::upgrade::Upgraded>;
+
+const REFUSAL_BYTES_MAX: usize = 64 << 10;
 
 /// One type for TCP and TLS.
 pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
@@ -44,12 +54,7 @@ impl Connection {
         })
     }
 
-    /// Waits until the connection can send another request. False if it has closed.
-    pub async fn ready(&mut self) -> bool {
-        self.sender.ready().await.is_ok()
-    }
-
-    /// Sends a request. Keep the connection until the body is read or the upgrade is complete.
+    /// Sends a request. Keep the connection until the body is read.
     ///
     /// # Errors
     /// If no valid response head arrives.
@@ -69,6 +74,27 @@ impl Connection {
         let (head, body) = self.send(request).await?.into_parts();
         let body = read_body(body, body_bytes_max).await?;
         Ok(Response::from_parts(head, body))
+    }
+
+    /// Switches to `protocol`. The inner error is the status and body of a refusal.
+    ///
+    /// # Errors
+    /// As [`Self::send`].
+    pub async fn upgrade(
+        mut self,
+        mut request: Request<Bytes>,
+        protocol: &'static str,
+    ) -> Result<Result<Upgraded, (StatusCode, Bytes)>, Error> {
+        let headers = request.headers_mut();
+        headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
+        headers.insert(UPGRADE, HeaderValue::from_static(protocol));
+        let response = self.send(request).await?;
+        let status = response.status();
+        if status != StatusCode::SWITCHING_PROTOCOLS {
+            let body = read_body(response.into_body(), REFUSAL_BYTES_MAX).await;
+            return Ok(Err((status, body.unwrap_or_default())));
+        }
+        Ok(Ok(TokioIo::new(hyper::upgrade::on(response).await?)))
     }
 }
 

@@ -155,7 +155,7 @@ impl Pool {
         self.close_idle(IDLE_MAX);
         loop {
             let (mut connection, _) = self.state().idle.pop()?;
-            if connection.ready().await {
+            if connection.sender.ready().await.is_ok() {
                 return Some(connection);
             }
         }

@@ -4,11 +4,8 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::header::{CONNECTION, UPGRADE};
-use hyper::upgrade::Upgraded;
 use hyper::{Method, StatusCode};
-use hyper_util::rt::TokioIo;
-use tanda_http::{Connection, read_body, tcp::is_closed_by_peer};
+use tanda_http::{Connection, Upgraded, tcp::is_closed_by_peer};
 use tokio::time::timeout;
 
 use super::hosts::Hosts;
@@ -17,10 +14,7 @@ use crate::{Client, ClientBuilder, ConnectError, Dial, shared_error};
 
 /// The time that each host has for its upgrade.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
-const ERROR_BYTES_MAX: usize = 64 << 10;
 const UNAVAILABLE: io::ErrorKind = io::ErrorKind::ResourceBusy;
-
-type Stream = TokioIo<Upgraded>;
 
 /// The HTTP request carries the login and the virtual host.
 #[derive(Clone)]
@@ -39,9 +33,9 @@ impl UpgradeDial {
 }
 
 impl Dial for UpgradeDial {
-    type Stream = Stream;
+    type Stream = Upgraded;
 
-    async fn dial(&mut self) -> io::Result<Stream> {
+    async fn dial(&mut self) -> io::Result<Upgraded> {
         let attempt = |host: Management| async move {
             let address = &host.http.address;
             match timeout(TIMEOUT, upgrade(&host)).await {
@@ -69,26 +63,17 @@ pub(super) fn is_unavailable(error: &io::Error) -> bool {
     error.kind() == UNAVAILABLE
 }
 
-async fn upgrade(host: &Management) -> io::Result<Stream> {
+async fn upgrade(host: &Management) -> io::Result<Upgraded> {
     let query = host.vhost.as_ref().map(|it| format!("?vhost={it}"));
     let path = format!("/api/tanda/upgrade{}", query.unwrap_or_default());
     let request = host.http.request(Method::GET, &path).await;
     let (request, _token) = request.map_err(io::Error::other)?;
-    let request = request
-        .header(CONNECTION, "upgrade")
-        .header(UPGRADE, "fila");
     let request = request.body(Bytes::new()).map_err(io::Error::other)?;
     let connection = Connection::open(host.http.dial().await?).await;
-    let mut connection = connection.map_err(io::Error::other)?;
-    let response = connection.send(request).await;
-    let response = response.map_err(|error| io::Error::new(UNAVAILABLE, error))?;
-    let status = response.status();
-    if status != StatusCode::SWITCHING_PROTOCOLS {
-        let body = read_body(response.into_body(), ERROR_BYTES_MAX).await;
-        return Err(refusal(status, &body.unwrap_or_default()));
-    }
-    let upgraded = hyper::upgrade::on(response).await;
-    Ok(TokioIo::new(upgraded.map_err(io::Error::other)?))
+    let connection = connection.map_err(io::Error::other)?;
+    let answer = connection.upgrade(request, "fila").await;
+    let answer = answer.map_err(|error| io::Error::new(UNAVAILABLE, error))?;
+    answer.map_err(|(status, body)| refusal(status, &body))
 }
 
 fn refusal(status: StatusCode, body: &[u8]) -> io::Error {

@@ -11,7 +11,6 @@ use data_encoding::BASE64;
 use http_body_util::BodyExt;
 use hyper::{
     Method, Request, Response, StatusCode,
-    body::Incoming,
     header::{self, HeaderValue},
     http::request,
 };
@@ -168,11 +167,18 @@ impl HttpClient {
         take: &mut dyn FnMut(&[u8]) -> io::Result<()>,
     ) -> Result<(), Failure> {
         self.check_broker().await?;
-        let begun = self.in_time(self.begin(Request::get(path))).await;
+        let begin = async {
+            let request = self.with_headers(Request::get(path))?.body(Bytes::new())?;
+            let mut connection = Connection::open(self.dial().await?).await?;
+            Ok((connection.send(request).await?, connection))
+        };
+        let begun = self.in_time(begin).await;
         let (response, _connection) = begun.map_err(|cause| self.unreachable(cause))?;
         let (head, mut body) = response.into_parts();
         if !head.status.is_success() {
-            return Err(refusal(head.status, &error_body(body).await));
+            let body = read_body(body, RESPONSE_BYTES_MAX).await;
+            let body = serde_json::from_slice(&body.unwrap_or_default());
+            return Err(refusal(head.status, &body.unwrap_or_default()));
         }
         loop {
             let next = timeout(self.timeout, body.frame()).await;
@@ -274,17 +280,6 @@ impl HttpClient {
         response.map_err(|error| error.cause)
     }
 
-    /// Sends a request. Returns the response head, and the connection to keep while the body is
-    /// read.
-    async fn begin(
-        &self,
-        request: request::Builder,
-    ) -> Result<(Response<Incoming>, Connection), Error> {
-        let mut connection = Connection::open(self.dial().await?).await?;
-        let request = self.with_headers(request)?.body(Bytes::new())?;
-        Ok((connection.send(request).await?, connection))
-    }
-
     async fn dial(&self) -> io::Result<Box<dyn Stream>> {
         let socket = tanda_http::tcp::connect(&self.address.authority).await?;
         Ok(match &self.tls {
@@ -339,12 +334,6 @@ fn authorization(credentials: &Credentials) -> Vec<u8> {
             format!("Basic {}", BASE64.encode(pair.as_bytes())).into_bytes()
         }
     }
-}
-
-/// Null unless the body is JSON.
-async fn error_body(body: Incoming) -> Value {
-    let body = read_body(body, RESPONSE_BYTES_MAX).await;
-    serde_json::from_slice(&body.unwrap_or_default()).unwrap_or_default()
 }
 
 fn missing_route() -> Failure {

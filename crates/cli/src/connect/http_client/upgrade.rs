@@ -2,19 +2,18 @@
 
 use std::io;
 
-use hyper::{Request, StatusCode, header, upgrade::Upgraded};
-use hyper_util::rt::TokioIo;
+use bytes::Bytes;
+use hyper::{Request, StatusCode};
 use serde_json::Value;
 use tanda_api::upgrade::{PATH, Protocol};
 use tanda_client::Dial;
+use tanda_http::{Connection, Upgraded};
 
-use super::{HttpClient, error_body, missing_route, refusal, segment};
+use super::{HttpClient, missing_route, refusal, segment};
 use crate::{
     connect::{login::Credentials, token_file::TokenFile},
     failure::Failure,
 };
-
-type Stream = TokioIo<Upgraded>;
 
 /// The transport of a messaging client. The HTTP request carries the login and the virtual host.
 pub(crate) struct UpgradeDial {
@@ -22,7 +21,7 @@ pub(crate) struct UpgradeDial {
     protocol: Protocol,
     path: String,
     /// Opened in advance, so that a refusal keeps its message and exit code.
-    first: Option<Stream>,
+    first: Option<Upgraded>,
 }
 
 struct UpgradeError {
@@ -59,9 +58,9 @@ impl UpgradeDial {
 }
 
 impl Dial for UpgradeDial {
-    type Stream = Stream;
+    type Stream = Upgraded;
 
-    async fn dial(&mut self) -> io::Result<Stream> {
+    async fn dial(&mut self) -> io::Result<Upgraded> {
         if let Some(stream) = self.first.take() {
             return Ok(stream);
         }
@@ -79,25 +78,26 @@ impl Dial for UpgradeDial {
     }
 }
 
-async fn upgrade(api: &HttpClient, protocol: Protocol, path: &str) -> Result<Stream, UpgradeError> {
+async fn upgrade(
+    api: &HttpClient,
+    protocol: Protocol,
+    path: &str,
+) -> Result<Upgraded, UpgradeError> {
     let attempt = async {
-        let request = Request::get(path)
-            .header(header::CONNECTION, "upgrade")
-            .header(header::UPGRADE, protocol.token());
-        let (response, _connection) = api.begin(request).await?;
-        let status = response.status();
-        if status != StatusCode::SWITCHING_PROTOCOLS {
-            let body = error_body(response.into_body()).await;
-            let failure = explain(api, protocol, status, &body);
-            let status = Some(status);
-            return Ok(Err(UpgradeError { status, failure }));
-        }
-        Ok(Ok(TokioIo::new(hyper::upgrade::on(response).await?)))
+        let request = api.with_headers(Request::get(path))?.body(Bytes::new())?;
+        let connection = Connection::open(api.dial().await?).await?;
+        connection.upgrade(request, protocol.token()).await
     };
-    api.in_time(attempt).await.map_err(|cause| UpgradeError {
+    let answer = api.in_time(attempt).await.map_err(|cause| UpgradeError {
         status: None,
         failure: api.unreachable(cause),
-    })?
+    })?;
+    answer.map_err(|(status, body)| {
+        let body = serde_json::from_slice(&body).unwrap_or_default();
+        let failure = explain(api, protocol, status, &body);
+        let status = Some(status);
+        UpgradeError { status, failure }
+    })
 }
 
 fn explain(api: &HttpClient, protocol: Protocol, status: StatusCode, body: &Value) -> Failure {
