@@ -1,18 +1,20 @@
 //! Pauses of queues and fairness keys, and the limits and weights of single keys.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Field;
 
-/// `GET /api/tanda/queues/{name}/controls`.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+/// What holds back the messages of a queue: `GET /api/tanda/queues/{name}/controls`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Controls {
     pub vhost: String,
     /// The pause of the whole queue.
     pub pause: Option<Pause>,
     pub max_in_flight: Option<u32>,
+    /// The limit of each key that has none of its own.
     pub max_in_flight_per_key: Option<u32>,
     /// Ready messages that a pause or an in-flight limit holds back.
     pub messages_held: u64,
@@ -21,8 +23,10 @@ pub struct Controls {
     pub fairness_keys: Vec<KeyControls>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct KeyControls {
     pub key: String,
     pub pause: Option<Pause>,
@@ -38,8 +42,10 @@ pub struct KeyControls {
     pub waiting: u64,
 }
 
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Pause {
     pub started_at_ms: u64,
     /// Null if only a resume ends the pause.
@@ -47,8 +53,10 @@ pub struct Pause {
 }
 
 /// A fairness key starts no delivery, or only a trial.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Cooldown {
     /// 0 once the key may start a trial, and until that ends.
     pub remaining_ms: u64,
@@ -61,7 +69,8 @@ pub struct Cooldown {
 }
 
 /// What a list shows of a queue's controls.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct ControlSummary {
     pub paused: bool,
@@ -70,7 +79,8 @@ pub struct ControlSummary {
 }
 
 /// `PUT /api/queues/{vhost}/{name}/pause`.
-#[derive(Default, Deserialize, JsonSchema)]
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct PauseRequest {
     /// Absent for the whole queue. Also named `tenant`.
@@ -82,7 +92,8 @@ pub struct PauseRequest {
 }
 
 /// `PUT /api/queues/{vhost}/{name}/resume`.
-#[derive(Default, Deserialize, JsonSchema)]
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct ResumeRequest {
     /// Absent for the whole queue. Also named `tenant`.
@@ -91,7 +102,8 @@ pub struct ResumeRequest {
 }
 
 /// `PUT /api/queues/{vhost}/{name}/limit`. Null removes a value, and an absent one is kept.
-#[derive(Default, Deserialize, JsonSchema)]
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitRequest {
     /// Required. Also named `tenant`.

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::message::Encoding;
 
 /// `GET .../batches/{batch}`.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct JobBatch {
     pub name: String,
@@ -30,7 +30,8 @@ pub struct JobBatch {
 
 string_enum! { JobBatchState { Open, Closed, Finished, Cancelled } }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct FinalJob {
     pub queue: String,
@@ -46,7 +47,8 @@ string_enum! {
 }
 
 /// `GET .../batches`, by fairness key and name.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct JobBatchPage {
     pub batches: Vec<JobBatch>,
@@ -57,7 +59,8 @@ pub struct JobBatchPage {
 }
 
 /// `GET .../batch-header`.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct BatchHeader {
     /// The name of the header that the queue's `batch-header` selects.
@@ -65,7 +68,8 @@ pub struct BatchHeader {
 }
 
 /// The optional body of `POST .../batches/{batch}/close`. The server refuses unknown fields.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct CloseJobBatch {
     pub then: Option<FinalJobSpec>,
@@ -74,7 +78,8 @@ pub struct CloseJobBatch {
 }
 
 /// The job that is stored when a batch finishes.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct FinalJobSpec {
     /// A queue of the batch's virtual host.
@@ -87,7 +92,8 @@ pub struct FinalJobSpec {
 }
 
 /// The response of `POST .../batches/{batch}/close` and `/cancel`.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct JobBatchChange {
     #[serde(flatten)]

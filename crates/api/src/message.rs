@@ -1,6 +1,5 @@
 //! Messages as the API shows them: peeking, histories, and RabbitMQ's `get`.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{
     Map, Value,
@@ -10,7 +9,8 @@ use serde_json::{
 use crate::Field;
 
 /// `GET .../queues/{name}/messages`: messages in the order in which they entered the queue.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Page {
     pub messages: Vec<Message>,
@@ -19,7 +19,8 @@ pub struct Page {
     pub next_cursor: Option<String>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Message {
     pub id: String,
@@ -46,7 +47,7 @@ pub struct Message {
     pub routing_key: String,
     /// AMQP properties by RabbitMQ's names, without the headers.
     pub properties: Map<String, Value>,
-    #[schemars(with = "Map<String, Value>")]
+    #[cfg_attr(feature = "server", schemars(with = "Map<String, Value>"))]
     pub headers: RawObject,
     pub payload: String,
     pub payload_encoding: Encoding,
@@ -97,8 +98,10 @@ string_enum! {
 }
 
 /// Why a message was last dead-lettered.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct DeadLetter {
     pub reason: String,
     /// The consumer's last error.
@@ -108,7 +111,8 @@ pub struct DeadLetter {
 }
 
 /// The response of the routes at `.../queues/{name}/messages/{id}`, after any change.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct MessageDetails {
     pub id: String,
@@ -126,7 +130,8 @@ pub struct MessageDetails {
 }
 
 /// How a job ended.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct MessageOutcome {
     pub kind: OutcomeKind,
@@ -147,19 +152,24 @@ string_enum! {
     }
 }
 
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+/// A message's recent events. A restart, failover or move of the queue clears them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct MessageHistory {
     /// Events before this Unix time may be missing; null if the queue keeps no history.
     pub since_ms: Option<u64>,
     /// Events that made room for later ones of this message.
-    pub omitted: u32,
+    pub omitted: u64,
     /// Oldest first.
     pub events: Vec<MessageEvent>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct MessageEvent {
     pub at_ms: u64,
     /// A stable code, such as `nacked`.
@@ -177,7 +187,8 @@ pub struct MessageEvent {
 }
 
 /// Selects messages; a message must match every field that is given.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct Filter {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -210,7 +221,8 @@ pub struct Filter {
 }
 
 /// The body of `POST /api/queues/{vhost}/{name}/get`.
-#[derive(Default, Deserialize, JsonSchema)]
+#[derive(Default, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Get {
     /// A number, or a string of digits.
@@ -224,7 +236,8 @@ pub struct Get {
 }
 
 /// One message in the response to [`Get`].
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 pub struct Got {
     pub payload_bytes: u64,
     pub redelivered: bool,
@@ -233,7 +246,7 @@ pub struct Got {
     /// Messages that remained in the queue after this one.
     pub message_count: u64,
     /// AMQP properties, with `headers`.
-    #[schemars(with = "Map<String, Value>")]
+    #[cfg_attr(feature = "server", schemars(with = "Map<String, Value>"))]
     pub properties: RawObject,
     pub payload: String,
     pub payload_encoding: Encoding,

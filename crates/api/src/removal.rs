@@ -1,16 +1,17 @@
 //! Removal jobs, which discard the messages that match a filter.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::message::Filter;
+#[cfg(feature = "server")]
 use crate::{
-    message::Filter,
     partial::MissingNode,
     redrive::{Job, Skipped, State},
 };
 
 /// The body of `POST .../queues/{name}/removals`.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct StartRemoval {
     /// Must not be empty.
@@ -30,7 +31,8 @@ pub struct StartRemoval {
 }
 
 /// `GET .../queues/{name}/removals`: running and recently ended jobs, oldest first.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[cfg(feature = "server")]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 pub struct RemovalList {
     pub removals: Vec<Removal>,
@@ -40,7 +42,8 @@ pub struct RemovalList {
 }
 
 /// A job and its progress. In a dry run, `removed` counts what would be removed.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[cfg(feature = "server")]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 pub struct Removal {
     pub id: String,
@@ -67,6 +70,7 @@ pub struct Removal {
     pub error: Option<String>,
 }
 
+#[cfg(feature = "server")]
 impl From<Job> for Removal {
     fn from(job: Job) -> Self {
         Self {

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// `GET /api/tanda/queue-settings`.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct SettingTable {
     /// In the order of the manual.
@@ -15,7 +15,8 @@ pub struct SettingTable {
 }
 
 /// The declaration of a setting.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct SettingSpec {
     pub name: String,
@@ -50,7 +51,8 @@ string_enum! {
 }
 
 /// `GET /api/tanda/vhosts/{vhost}/queues/{name}/settings`.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Settings {
     pub name: String,
@@ -69,7 +71,8 @@ pub struct Settings {
     pub warnings: Vec<String>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct EffectiveSetting {
     /// `null` if the feature is off.
@@ -97,14 +100,16 @@ string_enum! {
 }
 
 /// `POST .../queues/{name}/settings/dry-run`.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[cfg(feature = "server")]
+#[derive(Debug, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 pub struct SettingsDryRun {
     pub losses: Vec<crate::policy::Loss>,
 }
 
 /// `GET .../job-settings`: what a queue does with the options of a named job.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct JobSettings {
     /// Null if the attempts are unlimited.

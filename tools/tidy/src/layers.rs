@@ -122,7 +122,7 @@ pub const LAYERS: &[Layer] = &[
             "tanda-api",
         ],
     ),
-    outer("tanda-client", &["tanda-wire", "tanda-http"]),
+    outer("tanda-client", &["tanda-wire", "tanda-http", "tanda-api"]),
     outer(
         "tanda-cli",
         &[

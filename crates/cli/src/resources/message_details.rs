@@ -31,7 +31,7 @@ fn timeline(history: &MessageHistory) -> Vec<String> {
     if history.omitted > 0 {
         title.push_str(&format!(
             ", without {}",
-            counted(history.omitted.into(), "older event")
+            counted(history.omitted, "older event")
         ));
     }
     let mut table = Table::new(&["TIME", "EVENT", "ATTEMPT", "CONSUMER", "ERROR"], &[]);

@@ -104,7 +104,7 @@ async fn items(
 
 async fn dead_letter_queue(broker: &Broker, queue: &str) -> Result<String, JobError> {
     let settings = broker.queues.get(queue, false).current_settings().await?;
-    settings.dead_letter_queue.clone().ok_or_else(|| {
+    settings.0.dead_letter_queue.clone().ok_or_else(|| {
         JobError::Invalid(format!(
             "the queue {queue:?} has no dead-letter queue that this login may read; give it one, \
              and the grant to consume from it"

@@ -81,7 +81,7 @@ impl<'a> QueueWorker<'a> {
             () = self.shutdown.begun() => return Ok(()),
             connected = connect => connected?,
         };
-        if let Some(ceiling) = settings.max_attempts {
+        if let Some(ceiling) = settings.0.max_attempts {
             self.warn_of_attempts(ceiling);
         }
         let mut worker = client
@@ -94,7 +94,7 @@ impl<'a> QueueWorker<'a> {
         let worker = worker.shutdown_timeout(options.shutdown_timeout);
         let worker = (options.configure)(self.name, worker);
         let dispatcher = Arc::new(Dispatcher {
-            max_attempts: settings.max_attempts,
+            max_attempts: settings.0.max_attempts,
             ..self.dispatcher.clone()
         });
         let rules = Arc::clone(&dispatcher);

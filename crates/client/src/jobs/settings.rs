@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tanda_api::settings::JobSettings;
 
 use super::message::{
     BATCH_HEADER, COST_HEADER, NAME_HEADER, PRIORITY_HEADER, TTL_HEADER, UNIQUE_HEADER,
@@ -15,17 +16,7 @@ const UNIQUE_SETTINGS: &str = "the settings `ordering-key: [\"header:tanda-uniqu
 
 /// The broker's `job-settings` of a queue.
 #[derive(Debug, Default, Deserialize)]
-pub(super) struct Settings {
-    pub(super) max_attempts: Option<u32>,
-    priority_header: Option<String>,
-    ttl_header: Option<String>,
-    cost_header: Option<String>,
-    batch_header: Option<String>,
-    unique_header: Option<String>,
-    has_idempotency_keys: bool,
-    pub(super) lookup_needs_fairness_key: bool,
-    pub(super) dead_letter_queue: Option<String>,
-}
+pub(super) struct Settings(pub(super) JobSettings);
 
 impl Settings {
     /// The settings of a new queue. Its retries last about a day.
@@ -62,7 +53,9 @@ impl Settings {
         let mut options = message.headers.keys().filter_map(|it| self.option(it));
         let setting = match options.find(|(name, _)| name.is_none()) {
             Some((_, setting)) => setting,
-            None if message.idempotency_key.is_none() || self.has_idempotency_keys => return Ok(()),
+            None if message.idempotency_key.is_none() || self.0.has_idempotency_keys => {
+                return Ok(());
+            }
             None => "a dedup-key with the idempotency key",
         };
         let remedy = if setting == UNIQUE_SETTINGS {
@@ -93,11 +86,11 @@ impl Settings {
     /// For the default header of an option: the queue's header, and the setting that names it.
     fn option(&self, header: &str) -> Option<(Option<&String>, &'static str)> {
         let (name, setting) = match header {
-            PRIORITY_HEADER => (&self.priority_header, "a priority-header"),
-            TTL_HEADER => (&self.ttl_header, "a ttl-header"),
-            COST_HEADER => (&self.cost_header, "a cost-header"),
-            BATCH_HEADER => (&self.batch_header, "a batch-header"),
-            UNIQUE_HEADER => (&self.unique_header, UNIQUE_SETTINGS),
+            PRIORITY_HEADER => (&self.0.priority_header, "a priority-header"),
+            TTL_HEADER => (&self.0.ttl_header, "a ttl-header"),
+            COST_HEADER => (&self.0.cost_header, "a cost-header"),
+            BATCH_HEADER => (&self.0.batch_header, "a batch-header"),
+            UNIQUE_HEADER => (&self.0.unique_header, UNIQUE_SETTINGS),
             _ => return None,
         };
         Some((name.as_ref(), setting))

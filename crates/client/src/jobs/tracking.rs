@@ -89,7 +89,7 @@ impl JobHandle {
     async fn selector(&self, broker: &Broker) -> Result<Selector, JobError> {
         let settings = broker.queues.get(&self.queue, false).settings().await?;
         let idempotency_key = self.idempotency_key.clone();
-        if !settings.lookup_needs_fairness_key {
+        if !settings.0.lookup_needs_fairness_key {
             return Ok(Selector::IdempotencyKey(idempotency_key));
         }
         Ok(Selector::Keys {

@@ -1,9 +1,11 @@
 //! Job batches, which count how their jobs end and can store a final job.
 
-use std::collections::BTreeMap;
-
 use data_encoding::BASE64;
 use serde::{Deserialize, Serialize};
+use tanda_api::{
+    job_batch::{CloseJobBatch, FinalJobSpec},
+    message::Encoding,
+};
 use tanda_http::percent_encode;
 
 use super::ManagementError;
@@ -139,41 +141,33 @@ pub struct FinalJobStatus {
 /// The job that the broker stores when a batch finishes. It has the batch's fairness key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[must_use]
-pub struct FinalJob {
-    queue: String,
-    payload: String,
-    payload_encoding: &'static str,
-    headers: BTreeMap<String, String>,
-    content_type: Option<String>,
-}
+pub struct FinalJob(pub(super) FinalJobSpec);
 
 impl FinalJob {
     /// Creates an empty job for `queue`.
     pub fn to(queue: impl Into<String>) -> Self {
-        Self {
+        Self(FinalJobSpec {
             queue: queue.into(),
-            payload: String::new(),
-            payload_encoding: "base64",
-            headers: BTreeMap::new(),
-            content_type: None,
-        }
+            payload_encoding: Some(Encoding::Base64),
+            ..FinalJobSpec::default()
+        })
     }
 
     /// Sets the payload.
     pub fn payload(mut self, payload: impl AsRef<[u8]>) -> Self {
-        self.payload = BASE64.encode(payload.as_ref());
+        self.0.payload = BASE64.encode(payload.as_ref());
         self
     }
 
     /// Sets a header.
     pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
-        self.headers.insert(name.into(), value.into());
+        self.0.headers.insert(name.into(), value.into());
         self
     }
 
     /// Sets the MIME type of the payload.
     pub fn content_type(mut self, content_type: impl Into<String>) -> Self {
-        self.content_type = Some(content_type.into());
+        self.0.content_type = Some(content_type.into());
         self
     }
 }
@@ -181,21 +175,18 @@ impl FinalJob {
 /// The options of [`Management::close_job_batch`](super::Management::close_job_batch).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[must_use]
-pub struct CloseJobBatchOptions {
-    pub(super) then: Option<FinalJob>,
-    pub(super) allow_empty: bool,
-}
+pub struct CloseJobBatchOptions(CloseJobBatch);
 
 impl CloseJobBatchOptions {
     /// Sets the final job.
     pub fn then(mut self, job: FinalJob) -> Self {
-        self.then = Some(job);
+        self.0.then = Some(job.0);
         self
     }
 
     /// Lets an unknown batch finish at once, without jobs.
     pub const fn allow_empty(mut self) -> Self {
-        self.allow_empty = true;
+        self.0.allow_empty = true;
         self
     }
 }

@@ -4,8 +4,8 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use tanda_http::percent_encode;
 
-use super::ManagementError;
 use super::http::segment;
+use super::{DeadLetter, History, ManagementError};
 use crate::MessageId;
 
 /// Identifies a message in a queue. A [`MessageId`] converts to it.
@@ -116,48 +116,4 @@ pub struct StoredMessage {
     pub truncated: bool,
     /// Set if the message is a dead letter.
     pub dead_letter: Option<DeadLetter>,
-}
-
-/// Why a message was dead-lettered.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[non_exhaustive]
-pub struct DeadLetter {
-    /// Such as `rejected` or `expired`.
-    pub reason: String,
-    /// The consumer's last error.
-    pub error: Option<String>,
-    /// The queue that the message came from.
-    pub queue: String,
-}
-
-/// A message's recent events. A restart, failover or move of the queue clears them.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[non_exhaustive]
-pub struct History {
-    /// Events before this time, in Unix milliseconds, may be missing.
-    pub since_ms: Option<u64>,
-    /// The number of events that the broker did not keep.
-    pub omitted: u64,
-    /// The events, oldest first.
-    pub events: Vec<HistoryEvent>,
-}
-
-/// An event in a message's history.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[non_exhaustive]
-pub struct HistoryEvent {
-    /// The time, in Unix milliseconds.
-    pub at_ms: u64,
-    /// Such as `nacked` or `dead_lettered`.
-    pub event: String,
-    /// The delivery attempt.
-    pub attempt: u32,
-    /// The consumer's tag, which over Fila is the client's [name](crate::ClientBuilder::name).
-    pub consumer: Option<String>,
-    /// The name of the consumer's connection in the HTTP API, while it is open.
-    pub connection: Option<String>,
-    /// The start of the consumer's error.
-    pub error: Option<String>,
-    /// Why the message was dead-lettered or dropped.
-    pub reason: Option<String>,
 }

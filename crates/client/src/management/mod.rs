@@ -32,29 +32,36 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::Method;
+use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tanda_api::Field;
+use tanda_api::controls::{LimitRequest, PauseRequest, ResumeRequest};
+use tanda_api::job_batch::{BatchHeader, CloseJobBatch};
+use tanda_api::settings::Settings;
 use tanda_http::percent_encode;
 
 use crate::log::Log;
 use crate::message::whole_ms;
 use crate::{Message, Producer};
 pub use builder::ManagementBuilder;
-pub use controls::{Controls, Cooldown, KeyControls, KeyLimits, Pause};
+pub use controls::KeyLimits;
 pub use error::ManagementError;
 use http::{Http, segment};
 pub use job_batch::{
     CloseJobBatchOptions, FinalJob, FinalJobStatus, JobBatch, JobBatchFilter, JobBatchId,
     SendJobBatchError,
 };
-pub use message::{
-    DeadLetter, History, HistoryEvent, MessageInfo, Outcome, Selector, StoredMessage,
-};
+pub use message::{MessageInfo, Outcome, Selector, StoredMessage};
 pub use options::{CancelOptions, PurgeOptions, ShowOptions};
 pub use removal::{Removal, RemovalList, RemovalStatus, Remove};
 pub use schedule::{MissedOccurrence, Schedule, ScheduleSpec, ScheduledMessage};
 pub use settings::IfDifferent;
+#[doc(inline)]
+pub use tanda_api::{
+    controls::{Controls, Cooldown, KeyControls, Pause},
+    message::{DeadLetter, MessageEvent as HistoryEvent, MessageHistory as History},
+};
 
 /// A client of the HTTP API. Cheap to clone.
 ///
@@ -98,7 +105,11 @@ impl Management {
             .await
         {
             Err(error) if error.code() == Some("queue_exists") => {}
-            created => return created.map(|_: settings::Current| true),
+            Ok(Settings { settings, .. }) if settings.is_empty() => {
+                let reason = "it has no settings; check the management URL".to_owned();
+                return Err(ManagementError::InvalidReply { reason });
+            }
+            created => return created.map(|_| true),
         }
         let changes = wanted.changes(queue, &self.http.get(&path).await?, if_different)?;
         if !changes.is_empty() {
@@ -121,13 +132,11 @@ impl Management {
         fairness_key: Option<&str>,
         duration: Option<Duration>,
     ) -> Result<(), ManagementError> {
-        let duration_ms = duration.map(whole_ms);
-        let control = Control {
-            fairness_key,
-            duration_ms,
-            ..Control::default()
+        let control = PauseRequest {
+            fairness_key: field(fairness_key),
+            duration_ms: Field::Valid(duration.map(whole_ms)),
         };
-        self.control(queue, "pause", control).await
+        self.control(queue, "pause", json!(control)).await
     }
 
     /// Ends the pause of a queue or of one fairness key. Resuming a queue leaves its keys paused.
@@ -139,11 +148,9 @@ impl Management {
         queue: &str,
         fairness_key: Option<&str>,
     ) -> Result<(), ManagementError> {
-        let control = Control {
-            fairness_key,
-            ..Control::default()
-        };
-        self.control(queue, "resume", control).await
+        let fairness_key = field(fairness_key);
+        let control = ResumeRequest { fairness_key };
+        self.control(queue, "resume", json!(control)).await
     }
 
     /// Changes one fairness key's limit of messages in flight, its weight, or both.
@@ -156,12 +163,12 @@ impl Management {
         fairness_key: &str,
         limits: KeyLimits,
     ) -> Result<(), ManagementError> {
-        let control = Control {
-            fairness_key: Some(fairness_key),
-            duration_ms: None,
-            limits,
+        let control = LimitRequest {
+            fairness_key: Field::Valid(fairness_key.to_owned()),
+            limit: field(limits.limit),
+            weight: field(limits.weight),
         };
-        self.control(queue, "limit", control).await
+        self.control(queue, "limit", json!(control)).await
     }
 
     /// Replaces the limits that queues and policies give one bucket. An empty list restores them.
@@ -412,7 +419,8 @@ impl Management {
         let path = self.path(&id.queue, &id.route("/close")?)?;
         // With jobs, an unknown batch means that they are elsewhere, so no final job may run.
         let allow_empty = messages.is_empty();
-        let body = json!(CloseJobBatchOptions { then, allow_empty });
+        let then = then.map(|it| it.0);
+        let body = json!(CloseJobBatch { then, allow_empty });
         let header_path = self.path(&id.queue, "batch-header")?;
         let BatchHeader { batch_header } = self.http.get(&header_path).await?;
         let jobs = id.jobs(messages, batch_header.as_deref())?;
@@ -490,18 +498,15 @@ impl Management {
         &self,
         queue: &str,
         action: &str,
-        control: Control<'_>,
+        control: Value,
     ) -> Result<(), ManagementError> {
         // These routes need the virtual host, whose default depends on the broker and the API key.
         let vhost = match &self.vhost {
             Some(vhost) => vhost.to_string(),
-            None => {
-                let Scope { vhost } = self.http.get(&self.path(queue, "controls")?).await?;
-                segment("virtual host", &vhost)?
-            }
+            None => segment("virtual host", &self.controls(queue, None).await?.vhost)?,
         };
         let path = format!("/api/queues/{vhost}/{}/{action}", segment("queue", queue)?);
-        let answer = self.http.call(Method::PUT, &path, Some(json!(control)));
+        let answer = self.http.call(Method::PUT, &path, Some(control));
         answer.await.map(|IgnoredAny| ())
     }
 
@@ -514,24 +519,8 @@ impl Management {
     }
 }
 
-#[derive(Default, Serialize)]
-struct Control<'a> {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    fairness_key: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    duration_ms: Option<u64>,
-    #[serde(flatten)]
-    limits: KeyLimits,
-}
-
-#[derive(Deserialize)]
-struct Scope {
-    vhost: String,
-}
-
-#[derive(Deserialize)]
-struct BatchHeader {
-    batch_header: Option<String>,
+fn field<T>(value: Option<impl Into<T>>) -> Field<T> {
+    value.map_or_else(Field::default, |it| Field::Valid(it.into()))
 }
 
 #[derive(Deserialize)]

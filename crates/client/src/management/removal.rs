@@ -6,6 +6,7 @@ use hyper::Method;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
+use tanda_api::{message::State, removal::StartRemoval};
 use tokio::time::sleep;
 
 use super::ManagementError;
@@ -15,118 +16,90 @@ use super::http::{Http, segment};
 /// conditions, and at least one is required.
 #[derive(Debug, Clone, Default, Serialize)]
 #[must_use]
-pub struct Remove {
-    filter: Filter,
-    count: Option<u64>,
-    rate: Option<u32>,
-    dry_run: bool,
-    force: bool,
-    forget_key: bool,
-}
-
-#[derive(Debug, Clone, Default, Serialize)]
-struct Filter {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    state: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    fairness_key: Option<String>,
-    header: Vec<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    contains: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    reason: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<String>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    dead_letters: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    origin: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    id: Option<String>,
-}
+pub struct Remove(StartRemoval);
 
 impl Remove {
     /// Selects the messages in a state, such as `ready` or `delayed`.
     pub fn state(mut self, state: impl Into<String>) -> Self {
-        self.filter.state = Some(state.into());
+        self.0.filter.state = Some(State::Other(state.into()));
         self
     }
 
     /// Selects the messages of a fairness key.
     pub fn fairness_key(mut self, key: impl Into<String>) -> Self {
-        self.filter.fairness_key = Some(key.into());
+        self.0.filter.fairness_key = Some(key.into());
         self
     }
 
     /// Selects the messages with a header, given as `NAME:VALUE`. Each call adds a condition.
     pub fn header(mut self, header: impl Into<String>) -> Self {
-        self.filter.header.push(header.into());
+        self.0.filter.header.push(header.into());
         self
     }
 
     /// Selects the messages whose payload contains a text.
     pub fn contains(mut self, text: impl Into<String>) -> Self {
-        self.filter.contains = Some(text.into());
+        self.0.filter.contains = Some(text.into());
         self
     }
 
     /// Selects the dead letters with a reason, such as `rejected`.
     pub fn reason(mut self, reason: impl Into<String>) -> Self {
-        self.filter.reason = Some(reason.into());
+        self.0.filter.reason = Some(reason.into());
         self
     }
 
     /// Selects the dead letters with this last error, apart from its IDs and numbers.
     pub fn error(mut self, text: impl Into<String>) -> Self {
-        self.filter.error = Some(text.into());
+        self.0.filter.error = Some(text.into());
         self
     }
 
     /// Selects only dead letters.
     pub const fn dead_letters(mut self) -> Self {
-        self.filter.dead_letters = true;
+        self.0.filter.dead_letters = true;
         self
     }
 
     /// Selects the dead letters that left this queue last.
     pub fn origin(mut self, queue: impl Into<String>) -> Self {
-        self.filter.origin = Some(queue.into());
+        self.0.filter.origin = Some(queue.into());
         self
     }
 
     /// Selects one message by the broker's ID.
     pub fn id(mut self, id: impl Into<String>) -> Self {
-        self.filter.id = Some(id.into());
+        self.0.filter.id = Some(id.into());
         self
     }
 
     /// Also removes leased messages. Their workers cancel the handlers at the next renewal.
     pub const fn force(mut self) -> Self {
-        self.force = true;
+        self.0.force = true;
         self
     }
 
     /// Frees the deduplication keys, so that the jobs can be sent again.
     pub const fn forget_key(mut self) -> Self {
-        self.forget_key = true;
+        self.0.forget_key = true;
         self
     }
 
     /// Removes at most this many messages.
     pub const fn count(mut self, messages: u64) -> Self {
-        self.count = Some(messages);
+        self.0.count = Some(messages);
         self
     }
 
     /// Removes at most this many messages per second.
     pub const fn rate(mut self, messages: u32) -> Self {
-        self.rate = Some(messages);
+        self.0.rate = Some(messages);
         self
     }
 
     /// Counts the messages, and removes none.
     pub const fn dry_run(mut self) -> Self {
-        self.dry_run = true;
+        self.0.dry_run = true;
         self
     }
 

@@ -1,9 +1,7 @@
 //! Compares the settings that an application wants with those of an existing queue.
 
-use std::collections::BTreeMap;
-
-use serde::Deserialize;
 use serde_json::{Map, Value};
+use tanda_api::settings::{EffectiveSetting, SettingSource, Settings};
 
 use super::ManagementError;
 use crate::message::HeaderNames;
@@ -21,22 +19,6 @@ pub(super) struct Wanted {
     pub(super) values: Map<String, Value>,
     /// The settings that the client added.
     defaults: Vec<&'static str>,
-}
-
-#[derive(Deserialize)]
-pub(super) struct Current {
-    settings: BTreeMap<String, Setting>,
-}
-
-#[derive(Deserialize)]
-struct Setting {
-    value: Value,
-    source: String,
-    /// The queue's own value, if a policy overrides it.
-    queue_value: Option<Value>,
-    /// The queue's earlier values.
-    #[serde(default)]
-    replaced: Vec<Value>,
 }
 
 impl Wanted {
@@ -59,7 +41,7 @@ impl Wanted {
     pub(super) fn changes(
         self,
         queue: &str,
-        current: &Current,
+        current: &Settings,
         if_different: IfDifferent,
     ) -> Result<Map<String, Value>, ManagementError> {
         let (mut changes, mut conflicts) = (Map::new(), Vec::new());
@@ -68,7 +50,7 @@ impl Wanted {
             // An operator has changed the value since the application declared it.
             let is_replaced = if_different == IfDifferent::Fail
                 && setting.is_some_and(|it| it.replaced.iter().any(|it| is_same(it, &wanted)));
-            if is_replaced || setting.is_some_and(|it| it.matches(&wanted)) {
+            if is_replaced || setting.is_some_and(|it| matches(it, &wanted)) {
                 continue;
             }
             let value = setting.map_or(&Value::Null, |it| &it.value);
@@ -91,15 +73,13 @@ impl Wanted {
     }
 }
 
-impl Setting {
-    /// A wanted null means that the queue has no value of its own.
-    fn matches(&self, wanted: &Value) -> bool {
-        is_same(wanted, &self.value)
-            || match &self.queue_value {
-                Some(own) => is_same(own, wanted),
-                None => wanted.is_null() && self.source != "queue",
-            }
-    }
+/// A wanted null means that the queue has no value of its own.
+fn matches(setting: &EffectiveSetting, wanted: &Value) -> bool {
+    is_same(wanted, &setting.value)
+        || match &setting.queue_value {
+            Some(own) => is_same(own, wanted),
+            None => wanted.is_null() && setting.source != SettingSource::Queue,
+        }
 }
 
 /// The broker takes `90000.0` for `90000`.

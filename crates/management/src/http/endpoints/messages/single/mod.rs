@@ -284,7 +284,7 @@ impl<'a> MessageRequest<'a> {
                 .map(|it| peek::message(*it, &types, &self.options.encoding)),
             history: MessageHistory {
                 since_ms: history.since.map(|it| it.0),
-                omitted: history.omitted,
+                omitted: history.omitted.into(),
                 events: events.collect(),
             },
             queue: self.queue.name,
