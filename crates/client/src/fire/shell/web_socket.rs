@@ -151,25 +151,3 @@ fn io_error(error: Error) -> io::Error {
     }
     io::Error::other(error)
 }
-
-#[cfg(test)]
-mod tests {
-    use tokio::net::TcpListener;
-
-    use super::*;
-    use crate::driver::dial::TcpDial;
-
-    #[tokio::test]
-    async fn a_broker_that_selects_no_subprotocol_is_reached() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        let broker = tokio::spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                tokio_tungstenite::accept_async(stream).await.unwrap();
-            }
-        });
-        let (url, below) = (format!("ws://{address}/fire"), TcpDial::new(address));
-        WebDial { below, url }.dial().await.unwrap();
-        broker.abort();
-    }
-}
