@@ -234,7 +234,8 @@ fn listing(keys: &[ApiKey], now_ms: u64, json: fn(&ApiKey) -> Value) -> Listing 
 async fn revoke(args: IdArgs, target: Target) -> Result<(), Failure> {
     let id = args.id;
     let path = format!("{KEYS_PATH}/{}", segment(&id));
-    target.http()?.delete(&path).await?;
+    let revoked = target.http()?.delete(&path).await;
+    revoked.map_err(grants::advise_list)?;
     let document = json!({"key_id": id, "revoked": true});
     let sentence = format!("revoked the key {}", printable(id.as_bytes()));
     done(target.json, &document, &sentence)

@@ -56,7 +56,8 @@ pub(crate) fn grants(permissions: &[Grant]) -> String {
 pub(crate) async fn set(id: String, permissions: Grants, target: Target) -> Result<(), Failure> {
     let path = format!("{KEYS_PATH}/{}/grants", segment(&id));
     let body = json!({"grants": permissions});
-    target.http()?.put(&path, &body).await?;
+    let set = target.http()?.put(&path, &body).await;
+    set.map_err(advise_list)?;
     let document = json!({"key_id": id, "grants": permissions});
     let may = match permissions.as_slice() {
         [] => "nothing".to_owned(),
@@ -64,6 +65,14 @@ pub(crate) async fn set(id: String, permissions: Grants, target: Target) -> Resu
     };
     let sentence = format!("the key {} now grants {may}", printable(id.as_bytes()));
     done(target.json, &document, &sentence)
+}
+
+/// Replaces the HTTP API's advice for an unknown key.
+pub(crate) fn advise_list(failure: Failure) -> Failure {
+    let Failure::NotFound(_) = failure else {
+        return failure;
+    };
+    Failure::NotFound("no API key has this ID; `tanda key list` shows all keys".to_owned())
 }
 
 #[cfg(test)]
