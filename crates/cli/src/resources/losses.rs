@@ -46,7 +46,7 @@ impl Precheck<'_> {
         Ok(found.unwrap_or_default())
     }
 
-    /// Finds nothing if the broker has no dry run, or will refuse the change too.
+    /// Finds nothing if the broker will refuse the change too.
     async fn run(&self) -> Result<PolicyDryRun, Failure> {
         let (status, body) = self
             .api
@@ -63,7 +63,7 @@ impl Precheck<'_> {
 }
 
 fn warnings(found: &PolicyDryRun) -> Vec<String> {
-    let mut losses = found.losses.iter().filter(|it| it.discarded_max() > 0);
+    let mut losses = found.losses.iter().filter(|it| it.discarded > 0);
     let shown = losses.by_ref().take(WARNINGS_MAX);
     let mut warnings: Vec<_> = shown.map(|it| it.description.clone()).collect();
     if let more @ 1.. = losses.count() {

@@ -1,4 +1,4 @@
-//! Queue settings as flags, over HTTP and over Fila.
+//! Queue settings as flags.
 
 use std::io::Write;
 
@@ -6,7 +6,7 @@ use serde_json::json;
 use tanda_test_support::TempDir;
 
 use super::{
-    broker::{Broker, run},
+    broker::{Broker, run, tanda},
     other_broker::serve,
 };
 
@@ -90,62 +90,52 @@ fn a_command_warns_if_the_queue_will_discard_messages() {
 }
 
 #[test]
-fn released_flags_have_the_same_effect_over_fila() {
+fn earlier_names_of_flags_and_zero_values_are_accepted() {
     let (broker, directory) = (Broker::start(), TempDir::new());
     directory.write("a", "function on_enqueue() end function on_failure() end");
-    let tanda = |http: &str, line: &str| {
-        let mut command = broker.command(line);
-        if http != broker.http {
-            command.args(["--api-key-file", "/dev/stdin"]);
-        }
-        command
-            .env("TANDA_HTTP", http)
-            .current_dir(directory.path());
-        run(command, b"a-key-that-can-be-read-only-once")
-    };
-    let configs = |http: &str, name: &str| {
-        [
-            "create NAME --visibility-timeout 7s --ordering-key header:a,fairness-key \
-             --missing-ordering-key unordered --dedup-key headers --dedup-window 1h \
-             --max-attempts 7 --backoff fixed --backoff-initial 2s --backoff-max 9s \
-             --durability fast --reclaim-grace 0 --on-enqueue a --script-failure park \
-             --park-dead-letter-after 4",
-            "create NAME --if-absent",
-            "update NAME --backoff-initial 5m --backoff-max 1m",
-            "update NAME --max-attempts 0 --visibility-timeout 0s --remove-on-enqueue \
-             --on-failure a --unset backoff --durability committed --reclaim-grace 3s",
-        ]
-        .map(|line| {
-            let ran = tanda(http, &format!("queue {}", line.replace("NAME", name)));
-            assert_eq!(ran.code, 0, "{name}: {line}: {ran:?}");
-            broker.json(&format!("queue show {name}"))["config"].take()
-        })
-    };
-    let expected = configs(&broker.http, "http");
-    for (name, response, advice) in [
-        (
-            "old",
-            "404 No\r\n\r\n{\"error\":{\"code\":\"not_found\"}}",
-            "0.1.2",
-        ),
-        (
-            "mixed",
-            "409 No\r\n\r\n{\"error\":{\"code\":\"needs_finalize\"}}",
-            "finalize",
-        ),
-        (
-            "open",
-            "401 No\r\n\r\n{\"error\":{\"code\":\"unauthorized\"}}",
-            "API key",
-        ),
-        ("proxy", "403 No\r\n\r\n<html>", "--url"),
-        ("down", "", "cannot reach"),
+    for line in [
+        "create q --visibility-timeout 7s --ordering-key header:a,fairness-key \
+         --missing-ordering-key unordered --dedup-key headers --dedup-window 1h \
+         --max-attempts 7 --backoff fixed --backoff-initial 2s --backoff-max 9s \
+         --durability fast --reclaim-grace 0 --on-enqueue a --script-failure park \
+         --park-dead-letter-after 4",
+        "create q --if-absent",
+        "update q --max-attempts 0 --visibility-timeout 0s --remove-on-enqueue \
+         --on-failure a --unset backoff --durability committed --reclaim-grace 3s",
     ] {
-        let response = format!("HTTP/1.1 {response}");
-        let http = serve(move |mut client, _| client.write_all(response.as_bytes()));
-        assert_eq!(configs(&http, name), expected, "{name}");
-        let ran = tanda(&http, "queue create new --message-ttl 1s");
-        assert!(ran.code == 1 && ran.err.contains(advice), "{name}: {ran:?}");
+        let mut command = broker.command(&format!("queue {line}"));
+        command.current_dir(directory.path());
+        let ran = run(command, b"");
+        assert_eq!(ran.code, 0, "{line}: {ran:?}");
     }
-    assert_eq!(broker.run("queue show new").code, 3);
+    let settings = &broker.json("queue show q")["settings"];
+    assert_eq!(settings["max-attempts"]["value"], 3);
+    assert_eq!(settings["retry-max-ms"]["value"], 9000);
+}
+
+#[test]
+fn a_broker_that_lacks_a_route_is_to_be_upgraded_or_finalized() {
+    let no_route = json!({"code": "not_found", "hint": tanda_api::NO_ROUTE});
+    for (status, error, advice) in [
+        (404, no_route, "upgrade it, and in a cluster run"),
+        (405, json!({"code": "method_not_allowed"}), "upgrade it"),
+        (401, json!({"code": "unauthorized"}), "API key"),
+    ] {
+        let response = format!("HTTP/1.1 {status} No\r\n\r\n{}", json!({"error": error}));
+        let http = serve(move |mut client, _| client.write_all(response.as_bytes()));
+        for line in [
+            "queue create q",
+            "queue update q --max-attempts 1",
+            "queue list",
+            "queue delete q --yes",
+            "redrive q",
+            "key list",
+            "config delete a",
+        ] {
+            let mut command = tanda();
+            command.args(line.split(' ')).args(["--url", &http]);
+            let ran = run(command, b"");
+            assert!(ran.code == 1 && ran.err.contains(advice), "{line}: {ran:?}");
+        }
+    }
 }

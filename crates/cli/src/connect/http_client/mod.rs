@@ -1,9 +1,6 @@
 //! Client for the broker's HTTP API.
-//!
-//! Each request has its own connection, timeout and size limit.
 
 mod address;
-mod keep_alive;
 mod long_key;
 mod upgrade;
 
@@ -14,7 +11,6 @@ use data_encoding::BASE64;
 use http_body_util::BodyExt;
 use hyper::{
     Method, Request, Response, StatusCode,
-    body::Incoming,
     header::{self, HeaderValue},
     http::request,
 };
@@ -22,7 +18,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tanda_api::{ErrorResponse, RabbitError, definitions::ImportReport, partial};
 use tanda_client::Tls;
-use tanda_http::{Connection, Error, Stream, read_body};
+use tanda_http::{Connection, Error, Pool, Stream, read_body};
 use tokio::time::timeout;
 
 use crate::{
@@ -31,7 +27,6 @@ use crate::{
     text::note,
 };
 pub(crate) use address::HttpAddress;
-pub(crate) use keep_alive::KeepAlive;
 pub(crate) use tanda_http::percent_encode as segment;
 pub(crate) use upgrade::UpgradeDial;
 
@@ -45,8 +40,8 @@ pub(crate) struct HttpClient {
     credentials: Option<Credentials>,
     tls: Option<Tls>,
     guard: Option<Arc<Guard>>,
-    /// Covers connecting and the response.
-    pub(crate) timeout: Duration,
+    pool: Arc<Pool>,
+    timeout: Duration,
 }
 
 impl HttpClient {
@@ -61,8 +56,18 @@ impl HttpClient {
             credentials,
             tls,
             guard: guard.map(Arc::new),
+            pool: Arc::new(Pool::new(TIMEOUT, RESPONSE_BYTES_MAX)),
             timeout: TIMEOUT,
         }
+    }
+
+    pub(crate) fn set_timeout(&mut self, timeout: Duration) {
+        self.pool = Arc::new(Pool::new(timeout, RESPONSE_BYTES_MAX));
+        self.timeout = timeout;
+    }
+
+    pub(crate) fn authority(&self) -> &str {
+        &self.address.authority
     }
 
     /// Fails if the address may belong to another broker than the user named. Every request does
@@ -127,17 +132,6 @@ impl HttpClient {
         self.call(Method::DELETE, path, None).await
     }
 
-    /// Calls a route whose `not_found` means that the broker lacks the route, not an object.
-    pub(crate) async fn call_recent(
-        &self,
-        method: Method,
-        path: &str,
-        request_body: Option<&Value>,
-    ) -> Result<Value, Failure> {
-        let answer = self.call_unless("not_found", method, path, request_body);
-        answer.await?.ok_or_else(missing_route)
-    }
-
     /// `None` if the broker refuses the request with this error code.
     pub(crate) async fn call_unless(
         &self,
@@ -173,11 +167,18 @@ impl HttpClient {
         take: &mut dyn FnMut(&[u8]) -> io::Result<()>,
     ) -> Result<(), Failure> {
         self.check_broker().await?;
-        let begun = self.in_time(self.begin(Request::get(path))).await;
+        let begin = async {
+            let request = self.with_headers(Request::get(path))?.body(Bytes::new())?;
+            let mut connection = Connection::open(self.dial().await?).await?;
+            Ok((connection.send(request).await?, connection))
+        };
+        let begun = self.in_time(begin).await;
         let (response, _connection) = begun.map_err(|cause| self.unreachable(cause))?;
         let (head, mut body) = response.into_parts();
         if !head.status.is_success() {
-            return Err(refusal(head.status, &error_body(body).await));
+            let body = read_body(body, RESPONSE_BYTES_MAX).await;
+            let body = serde_json::from_slice(&body.unwrap_or_default());
+            return Err(refusal(head.status, &body.unwrap_or_default()));
         }
         loop {
             let next = timeout(self.timeout, body.frame()).await;
@@ -201,7 +202,7 @@ impl HttpClient {
         }
     }
 
-    async fn call(
+    pub(crate) async fn call(
         &self,
         method: Method,
         path: &str,
@@ -259,38 +260,32 @@ impl HttpClient {
             Some((path, body)) => (path.as_str(), Some(body)),
             None => (path, request_body),
         };
-        let exchange = async {
-            let mut connection = self.connect().await?;
-            let mut request = self.with_headers(Request::builder().method(method).uri(path))?;
-            if request_body.is_some() {
-                request = request.header(header::CONTENT_TYPE, "application/json");
-            }
-            let request =
-                request.body(request_body.map_or_else(Bytes::new, |it| it.to_string().into()))?;
-            connection.fetch(request, RESPONSE_BYTES_MAX).await
-        };
-        let response = self.in_time(exchange).await;
+        let mut request = Request::builder().method(method).uri(path);
+        if request_body.is_some() {
+            request = request.header(header::CONTENT_TYPE, "application/json");
+        }
+        let body = request_body.map_or_else(Bytes::new, |it| it.to_string().into());
+        let response = self.send(request, body).await;
         response.map_err(|cause| self.unreachable(cause))
     }
 
-    /// Sends a request. Returns the response head, and the connection to keep while the body is
-    /// read.
-    async fn begin(
+    /// Sends a request as it is. The caller has run [`Self::check_broker`].
+    pub(crate) async fn send(
         &self,
         request: request::Builder,
-    ) -> Result<(Response<Incoming>, Connection), Error> {
-        let mut connection = self.connect().await?;
-        let request = self.with_headers(request)?.body(Bytes::new())?;
-        Ok((connection.send(request).await?, connection))
+        body: Bytes,
+    ) -> Result<Response<Bytes>, Error> {
+        let request = self.with_headers(request)?.body(body)?;
+        let response = self.pool.fetch(request, || self.dial()).await;
+        response.map_err(|error| error.cause)
     }
 
-    async fn connect(&self) -> Result<Connection, Error> {
+    async fn dial(&self) -> io::Result<Box<dyn Stream>> {
         let socket = tanda_http::tcp::connect(&self.address.authority).await?;
-        let stream: Box<dyn Stream> = match &self.tls {
+        Ok(match &self.tls {
             None => Box::new(socket),
             Some(tls) => Box::new(Box::pin(tls.encrypt(self.address.host(), socket)).await?),
-        };
-        Connection::open(stream).await
+        })
     }
 
     async fn in_time<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
@@ -312,8 +307,8 @@ impl HttpClient {
 
     fn unreachable(&self, cause: impl fmt::Display) -> Failure {
         Failure::Refused(format!(
-            "cannot reach the HTTP API at {}: {cause}; {IS_IT_RUNNING} --url URL (or \
-             TANDA_URL) sets another address",
+            "this command needs the HTTP API, but cannot reach it at {}: {cause}; {IS_IT_RUNNING} \
+             --url URL (or TANDA_URL) sets another address",
             self.address.authority
         ))
     }
@@ -341,12 +336,6 @@ fn authorization(credentials: &Credentials) -> Vec<u8> {
     }
 }
 
-/// Null unless the body is JSON.
-async fn error_body(body: Incoming) -> Value {
-    let body = read_body(body, RESPONSE_BYTES_MAX).await;
-    serde_json::from_slice(&body.unwrap_or_default()).unwrap_or_default()
-}
-
 fn missing_route() -> Failure {
     let text = "this broker does not support the command; upgrade it, and in a cluster run `tanda \
                 cluster finalize`";
@@ -363,6 +352,9 @@ pub(crate) fn refusal(status: StatusCode, value: &Value) -> Failure {
             ..tanda_api::Error::default()
         }
     });
+    if error.hint == tanda_api::NO_ROUTE || error.code == "method_not_allowed" {
+        return missing_route();
+    }
     let mut text = error.message;
     if text.is_empty() {
         text = format!("the HTTP API returned {status}");
@@ -411,7 +403,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, _) = HttpAddress::parse(&listener.local_addr().unwrap().to_string()).unwrap();
         let mut client = HttpClient::new(address, None, None, None);
-        client.timeout = Duration::from_mins(2);
+        client.set_timeout(Duration::from_mins(2));
         // Returns the stream, so that the connection stays open.
         let server = async {
             let (mut stream, _) = listener.accept().await.unwrap();
