@@ -329,16 +329,16 @@ impl Lanes {
 
     /// Returns whether the message just delivered was held back, and notes that of the next.
     #[inline]
-    pub(in crate::leader::queue) fn pass_held_back(&mut self, lane: u32) -> bool {
+    pub(crate) fn pass_held_back(&mut self, lane: u32) -> bool {
         let state = self.lanes.get_mut(lane);
         state.is_some_and(|it| core::mem::replace(&mut it.is_held_back, it.ready > 0))
     }
 
-    pub(in crate::leader::queue) fn set_held_back(&mut self, lane: u32) {
+    pub(crate) fn set_held_back(&mut self, lane: u32) {
         self.at_mut(lane).is_held_back = true;
     }
 
-    pub(in crate::leader::queue) fn has_other_priority(&self, priority: u8) -> bool {
+    pub(crate) fn has_other_priority(&self, priority: u8) -> bool {
         self.rings.iter().any(|it| it.priority != priority)
     }
 
