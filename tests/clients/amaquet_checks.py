@@ -43,7 +43,6 @@ def tanda(*arguments, stdin=None):
     environment = {
         **os.environ,
         "TANDA_ADDR": f"127.0.0.1:{os.environ['FILA']}",
-        "TANDA_HTTP": f"127.0.0.1:{os.environ['HTTP']}",
         "TANDA_FIREMQ": f"fire://127.0.0.1:{os.environ['FIREMQ']}",
     }
     ran = subprocess.run(

@@ -456,7 +456,6 @@ def between_fire_and_amqp():
 
 def tanda(*arguments, text=None):
     command = [os.environ["TANDA"], *arguments, "--addr", "127.0.0.1:" + os.environ["FILA"]]
-    command += ["--http", "127.0.0.1:" + os.environ["HTTP"]]
     run = subprocess.run(command, input=text, capture_output=True, text=True, timeout=60)
     assert run.returncode == 0, (command, run.stderr)
     return run.stdout

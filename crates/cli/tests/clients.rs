@@ -116,7 +116,7 @@ fn check_at(place: Place, script: &str, over: &str, name: &str, options: &[&str]
         .env("TANDA", env!("CARGO_BIN_EXE_tanda"))
         .env("AMQP", broker.port("amqp"))
         .env("FILA", broker.port("fila"))
-        .env("HTTP", broker.port("http"))
+        .env("TANDA_HTTP", format!("127.0.0.1:{}", broker.port("http")))
         .env("FIREMQ", broker.port("firemq"))
         .envs(over.ends_with(" tls").then_some(("TLS", "1")))
         .envs(key_file(options))

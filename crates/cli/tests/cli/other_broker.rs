@@ -29,7 +29,7 @@ const OFFLINE: [&str; 7] = [
 ];
 
 /// The starts of the command lines that work without the HTTP API.
-const WITHOUT_HTTP: [&str; 19] = [
+const WITHOUT_HTTP: [&str; 18] = [
     "amaquet",
     "bench",
     "config create",
@@ -38,7 +38,6 @@ const WITHOUT_HTTP: [&str; 19] = [
     "config show",
     "config update",
     "consume q --ack",
-    "consume q --vhost",
     "exchange bind",
     "exchange create",
     "exchange declare",
