@@ -50,7 +50,6 @@ impl World {
             is_replicated: true,
             has_groups: true,
             group: GroupId(group),
-
             ..saving_memory(seed, build::paging_config(3, 4))
         };
         let mut w = Self {
@@ -678,7 +677,6 @@ fn a_move_ends_after_all_groups_have_stopped() {
             if !(0..steps).all(|_| w.step()) {
                 break;
             }
-
             w.groups.iter_mut().for_each(|it| it.restart_unchecked(0));
             w.calls.clear();
             w.returns.clear();

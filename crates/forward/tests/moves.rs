@@ -335,7 +335,6 @@ fn a_returned_delivery_matches_no_later_one_with_the_same_counts() {
         (vec![timed(), settled()], 2),
     ] {
         let mut node = Node::settling(Settlement::Requeue);
-
         node.emit(SOURCE, [settled(), timed()]);
         node.settle_in(SettleQueue::Name(name), Settlement::Release);
         node.emit(SOURCE, events);

@@ -41,7 +41,6 @@ pub(crate) struct Step<'a> {
     has_changes: bool,
     /// False while disk or memory is full.
     may_add: bool,
-
     keys_max: u32,
     /// Ids of the keys that the record changes, and whether it sets their version.
     touched: Vec<(u64, bool)>,
@@ -63,7 +62,6 @@ impl<'a> Step<'a> {
             has_changes: false,
             may_add: cx.may_add,
             wall_offset: cx.wall_offset,
-
             keys_max: cx.keys_max,
             touched: Vec::new(),
             frees_names: false,

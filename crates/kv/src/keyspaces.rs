@@ -46,7 +46,6 @@ pub struct Context<'a> {
     pub wall_offset: WallOffset,
     /// False while disk or memory is full; commands that need space then fail.
     pub may_add: bool,
-
     /// Maximum keys per virtual host.
     pub keys_max: u32,
     /// The broker's queues and exchanges.

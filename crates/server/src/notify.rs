@@ -32,10 +32,17 @@ impl Notifier {
     }
 
     pub(crate) fn recovering(&self, records: u64, bytes: u64) {
-        self.send(&format!(
-            "EXTEND_TIMEOUT_USEC={}\nSTATUS=Recovering: {records} records, {} MiB read\n",
-            EXTEND_TIMEOUT.as_micros(),
+        self.waiting(&format!(
+            "Recovering: {records} records, {} MiB read",
             bytes >> 20
+        ));
+    }
+
+    /// Extends the timeout of the start.
+    pub(crate) fn waiting(&self, status: &str) {
+        let extension = EXTEND_TIMEOUT.as_micros();
+        self.send(&format!(
+            "EXTEND_TIMEOUT_USEC={extension}\nSTATUS={status}\n"
         ));
     }
 

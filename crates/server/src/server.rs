@@ -102,7 +102,7 @@ impl Server {
         config: Arc<Config>,
         notifier: &Notifier,
     ) -> Result<Self, StartError> {
-        cluster::upgrade::wait_for_earlier_nodes(&config).await;
+        cluster::upgrade::wait_for_earlier_nodes(&config, |it| notifier.waiting(it)).await;
         let start = || Self::start_shard(Config::clone(&config), notifier);
         let (mut server, startup) = match start() {
             Err(StartError::Open { source, .. })

@@ -106,7 +106,6 @@ impl Fitness {
     ) {
         let Cx { now, published, .. } = *cx;
         let out = &mut *cx.out;
-
         if self.slow_disk.is_slow() {
             self.on_fault(now, NodeFault::SlowDisk, out);
         }

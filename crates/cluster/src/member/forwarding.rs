@@ -61,7 +61,6 @@ impl Forwarding {
         if self.meta_link.is_some() {
             return;
         }
-
         if let Some(leader) = meta {
             self.multiplexer.set_leader(now, GroupId::META, leader);
         }

@@ -16,9 +16,9 @@ use crate::leases::routes::RouteNotice;
 use crate::member::peer_end::PeerEnd;
 use crate::member::role::Role;
 use crate::member::stop::Stop;
-use crate::membership::configuration::{is_plain, is_valid_info, unfinalized_problem};
+use crate::membership::configuration::{is_plain, is_valid_info};
 use crate::membership::joining::{Joined, Joining};
-use crate::membership::{Cx, GroupMembership};
+use crate::membership::{Cx, GroupMembership, rise};
 use crate::network::packet::{Applicant, Body, Envelope};
 
 /// A member stops if only nodes of another cluster have answered it for this long after its start.
@@ -248,10 +248,7 @@ fn receive<D: Disk>(
     context: PacketContext<'_>,
 ) -> Result<(), Stop> {
     let (cluster_id, from, to) = (envelope.cluster_id, envelope.from, envelope.to);
-    if !matches!(envelope.body, Body::Status(_)) && it.must_ignore(cx, from) {
-        if let Some(status) = it.peers.status(from) {
-            cx.out.note(unfinalized_problem(&status.info.address));
-        }
+    if rise::must_ignore(it, cx, from, &envelope.body) {
         return Ok(());
     }
     let is_own_cluster = cluster_id == it.configuration.cluster_id;

@@ -183,16 +183,6 @@ pub(crate) fn check_version(own: &NodeInfo, version: u16) -> Result<(), String> 
     ))
 }
 
-/// Why this node does not serve beside a node of an earlier release, and what to do.
-#[must_use]
-pub fn unfinalized_problem(peer: &str) -> String {
-    format!(
-        "the cluster is below version {CLUSTER_VERSION_MIN}, and the node at {peer} runs an \
-         earlier release, so this node cannot serve; either run 0.1.6 on every node and then \
-         `tanda cluster finalize`, or stop all nodes and start this release on each"
-    )
-}
-
 /// Whether another node's details are safe to store, log and send on.
 pub(crate) fn is_valid_info(info: &NodeInfo) -> bool {
     let listeners = info

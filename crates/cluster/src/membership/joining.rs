@@ -8,8 +8,9 @@ use tanda_node::Node;
 use tanda_wal::Disk;
 
 use crate::membership::configuration::{
-    ClusterConfiguration, check_version, is_plain, is_valid_info, unfinalized_problem,
+    ClusterConfiguration, check_version, is_plain, is_valid_info,
 };
+use crate::membership::rise::admission_problem;
 use crate::network::packet::{Applicant, Body, Outbox};
 use crate::{MemberConfig, OpenError};
 
@@ -103,7 +104,7 @@ impl Joining {
                 configuration.id_of(config.instance())?;
                 let is_old = config.group().is_meta() && configuration.raised().is_some();
                 return Some(match is_old {
-                    true => Joined::Refused(unfinalized_problem(&config.join.join(" or "))),
+                    true => Joined::Refused(admission_problem(configuration.version)),
                     false => Joined::Admitted(configuration),
                 });
             }

@@ -8,11 +8,12 @@ pub(crate) mod forced;
 pub(crate) mod joining;
 mod report;
 mod retention;
+pub(crate) mod rise;
 
 use bytes::Bytes;
 use tanda_consensus::{Body as Raft, Group, Message};
 use tanda_forward::Gateway;
-use tanda_model::{CLUSTER_VERSION_MIN, Millis, NodeId, RemainingGraces};
+use tanda_model::{Millis, NodeId, RemainingGraces};
 use tanda_node::{BackgroundJob, Entries, Follower};
 use tanda_wal::Disk;
 
@@ -140,20 +141,6 @@ impl<D: Disk> GroupMembership<D> {
                 .replication
                 .with_closed_log(&self.peers, cx.out, change),
         }
-    }
-
-    /// Whether the meta group waits for the oldest version at which an engine runs, and `peer` has
-    /// not reported a release that can raise it. As the leader, such a peer would keep the version.
-    pub(crate) fn must_ignore(&self, cx: &Cx<'_, D>, peer: NodeId) -> bool {
-        let is_old = |version| version < CLUSTER_VERSION_MIN;
-        let newest = || ClusterConfiguration::version_of(cx.role.entries()?.newest_configuration());
-        is_old(self.configuration.version)
-            && cx.config.group().is_meta()
-            && newest().is_none_or(is_old)
-            && self
-                .peers
-                .status(peer)
-                .is_none_or(|it| it.info.version <= CLUSTER_VERSION_MIN)
     }
 
     pub(crate) fn on_raft(

@@ -158,3 +158,15 @@ fn a_node_below_the_oldest_version_follows_no_node_of_an_earlier_release() {
     let notices = &net.hosts[0].notices;
     assert!(notices.iter().any(|it| it.contains("stop all nodes")));
 }
+
+#[test]
+fn a_late_node_below_the_oldest_version_learns_of_its_removal() {
+    let mut net = stopped_below_the_oldest_version(&[]);
+    (0..2).for_each(|host| net.start(host));
+    net.until(|net| net.leader().is_some());
+    let removal = ClusterChange::Remove(net.view(0).nodes[2].id);
+    net.pass(1_000);
+    assert_eq!(net.change(0, removal), Ok(()));
+    net.start(2);
+    net.until(|net| net.view(2).is_removed);
+}

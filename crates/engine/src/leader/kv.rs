@@ -142,7 +142,6 @@ impl Kv<'_> {
             now: cx.now,
             wall_offset: config.wall_offset,
             may_add,
-
             keys_max: config.limits.keys_max,
             objects: &NamedObjects {
                 queues,

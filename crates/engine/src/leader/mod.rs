@@ -25,7 +25,6 @@ mod inspect;
 mod job_batches;
 mod kv;
 mod metrics;
-
 pub(crate) mod paging;
 pub(crate) mod policy;
 mod pressure;

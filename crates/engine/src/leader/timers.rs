@@ -109,10 +109,10 @@ impl Timers<'_> {
         }
     }
 
-    /// Logs what the replicas of an earlier cluster version lack: the declared throttles, and the
-    /// expiry of the deduplication keys that the leader no longer has.
-    pub(crate) fn convert_earlier_state(&mut self, cx: &mut Cx<'_>) {
-        let Some((_, from)) = self.core.agenda().conversion else {
+    /// A log before format version 7 has no expiries of deduplication keys. The leader does not know
+    /// which expired keys its followers still have, so it logs one expiry for each queue.
+    pub(crate) fn log_earlier_expiries(&mut self, cx: &mut Cx<'_>) {
+        let Some((_, from)) = self.core.agenda().earlier_expiries else {
             return;
         };
         let mut indexes = from..self.core.queues().end();
@@ -127,11 +127,10 @@ impl Timers<'_> {
                 {
                     let before = queue.dedup.oldest_window().unwrap_or(cx.now);
                     DedupKeys(self.core).log_expiry_before(cx, index, before);
-                    self.core.note_clients(index);
                 }
             }
         }
-        self.core.agenda_mut().conversion = indexes.next().map(|it| (next_at, it));
+        self.core.agenda_mut().earlier_expiries = indexes.next().map(|it| (next_at, it));
     }
 
     fn end_pauses(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {

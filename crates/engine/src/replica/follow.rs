@@ -9,7 +9,6 @@ use tanda_model::{ApiKeyTable, Lsn, PageSlot, QuotaTable, UserTable, VhostId};
 use tanda_routing::ExchangeKinds;
 
 use super::Replica;
-
 use crate::SegmentUse;
 use crate::record::catalog::CatalogRecord;
 use crate::record::page::PageWritten;
@@ -27,7 +26,6 @@ pub(super) struct Following {
     api_keys: Option<u64>,
     users: PublishedUsers,
     has_quotas: bool,
-
     next_queue: QueueIndex,
     next_bucket: u32,
     are_buckets_swept: bool,

@@ -45,7 +45,6 @@ pub(crate) struct Throttles {
     pub(crate) recheck: VecDeque<(u32, u32)>,
     /// Queues with messages still waiting for a withdrawn throttle.
     pub(crate) draining: Vec<QueueIndex>,
-
     /// In the meta group: no open grant has a longer term. The log keeps this for the next leader.
     pub(crate) term_ms_max: u64,
     /// In the meta group: the throttles whose owner may no longer be their only user.
@@ -69,7 +68,6 @@ impl Throttles {
             overrides: Overrides::default(),
             recheck: VecDeque::new(),
             draining: Vec::new(),
-
             term_ms_max: TERM_MS_MIN,
             redeclared: BTreeSet::new(),
             lines: Lines::default(),

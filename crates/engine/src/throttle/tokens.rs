@@ -31,7 +31,6 @@ pub(crate) struct Tokens {
     pub(crate) allotments: Allotments,
     pub(crate) delays: Delays,
     pub(crate) lead: Lead,
-
     /// By bucket, the open charges of the previous leader.
     pub(crate) inherited: BTreeMap<u32, u64>,
     /// The throttles that were recalled after the last request was sent.
@@ -301,7 +300,6 @@ impl Throttles {
         let term_ms = it.delays.term_ms(throttles);
         it.term_ms = term_ms;
         it.recalled.clear();
-
         let asks = buckets.iter().zip(demands).map(|(&bucket, demand)| {
             let needed = Availability::new(self, bucket, now).next_needed();
             RequestParts(self).ask(bucket, demand.max(needed))

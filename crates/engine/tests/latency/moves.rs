@@ -14,7 +14,6 @@ const TARGET: u8 = 3;
 fn backlog(round_trip_ms: u64, chunks: u64) -> Network {
     let config = EngineConfig {
         page_messages: 4,
-
         ..EngineConfig::default()
     };
     let mut net = Network::new(round_trip_ms, &config);

@@ -36,7 +36,6 @@ pub(super) struct Forwarders {
 pub(super) struct Cx<'a> {
     pub(super) now: Millis,
     pub(super) conn: ConnId,
-
     pub(super) replica: MetaReplica<'a>,
     pub(super) forwarders: &'a mut Forwarders,
     pub(super) events: &'a mut Vec<(ConnId, Event)>,

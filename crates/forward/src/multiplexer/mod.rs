@@ -51,7 +51,6 @@ pub struct Multiplexer {
     forwarders: Forwarders,
     /// Without data groups, every request goes straight to the meta group.
     has_groups: bool,
-
     receipts: Receipts,
     renewal: Renewal,
     router: LocalRouter,
@@ -81,7 +80,6 @@ impl Multiplexer {
         Self {
             forwarders: Forwarders::new(incarnation),
             has_groups,
-
             receipts: Receipts::new(incarnation),
             renewal: Renewal::default(),
             router: LocalRouter::default(),
@@ -357,7 +355,6 @@ impl Multiplexer {
         let cx = &mut Cx {
             now,
             conn,
-
             replica,
             forwarders: &mut self.forwarders,
             events: &mut self.events,

@@ -566,7 +566,7 @@ pub struct QueueDetails {
     pub parent: Option<String>,
     /// The effective configuration.
     pub config: QueueConfig,
-    /// The configuration without the values of policies; `None` if no policy applies.
+    /// `None`, except from a leader of release 0.1.6. It keeps the encoding between nodes.
     pub own_config: Option<Box<QueueConfig>>,
     /// The counters.
     pub counts: QueueCounts,

@@ -243,9 +243,7 @@ impl Call {
                     it.weight_bytes() + config_bytes(&config.changes)
                 }
                 Order::ShareChanges(it) => it.weight_bytes(),
-
                 Order::StoreCopy(chunk) => chunk.bytes(),
-
                 Order::Create(record) => record.len(),
                 Order::Survey { limits, .. } => limits.len() * ENTRY_BYTES,
                 Order::Check(_)

@@ -12,7 +12,7 @@ pub mod group;
 pub mod local_routes;
 pub mod throttle;
 
-use crate::{FaultyLink, Feature, GroupId, Unfitness};
+use crate::{FaultyLink, GroupId, Unfitness};
 use core::fmt;
 use std::collections::BTreeMap;
 
@@ -203,11 +203,6 @@ impl GroupView {
 }
 
 impl ClusterView {
-    /// Whether the cluster version in force has this feature.
-    pub const fn supports(&self, feature: Feature) -> bool {
-        feature.is_in(self.version)
-    }
-
     /// The member with this ID.
     #[must_use]
     pub fn node(&self, id: NodeId) -> Option<&NodeView> {
@@ -329,7 +324,7 @@ pub enum ClusterChangeError {
     Retiring,
 }
 
-/// The text of [`ClusterChangeError::Retiring`].  Another node recognizes it by nothing else.
+/// The text of [`ClusterChangeError::Retiring`]. Another node recognizes it by nothing else.
 pub const RETIRING: &str = "the node's replicas are still being copied to other nodes; \
     it is removed once that has finished";
 

@@ -1,5 +1,5 @@
-//! Closes, cancels and lists the job batches of a queue ([ADR
-//! 45](../../../../docs/development/adr/0045-job-batches.md)).
+//! Closes, cancels and lists the job batches of a queue
+//! ([ADR 45](../../../../docs/development/adr/0045-job-batches.md)).
 
 use std::sync::Arc;
 

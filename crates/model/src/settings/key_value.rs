@@ -36,7 +36,6 @@ impl<'a> KeyValue<'a> {
         if !KeyValue(setting, &stored).ignores_tenant_header() {
             return Ok(stored);
         }
-
         let is_unchanged = current.get(setting).and_then(SettingValue::to_key) == stored.to_key();
         match FairnessMark::split(given).1 {
             Some(FairnessMark::Publisher) => Ok(stored),

@@ -1,5 +1,5 @@
-//! Queue settings as Fila's requests and the records of format versions 1 to 4 hold them. The engine
-//! uses [`crate::settings`].
+//! Queue settings as Fila's requests and the records of format versions 1 to 4 hold them. The
+//! engine uses [`crate::settings`].
 
 use std::sync::Arc;
 

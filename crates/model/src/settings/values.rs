@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use super::{KeyValue, Setting, SettingValue};
-
 use crate::topology::args::quoted;
 
 /// Settings with their values.

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     config::Config,
-    storage::data_dir::{marked_cluster_version, shard_path},
+    storage::data_dir::{damaged_path, marked_cluster_version, shard_path},
 };
 
 const ASK_EVERY: Duration = Duration::from_millis(500);
@@ -21,7 +21,7 @@ const LOG_EVERY: usize = 60;
 
 /// If the directory is below [`CLUSTER_VERSION_MIN`], waits until no peer runs an earlier release.
 /// Call it before the directory is opened. The start reports any file that cannot be read.
-pub async fn wait_for_earlier_nodes(config: &Config) {
+pub async fn wait_for_earlier_nodes(config: &Config, on_waiting: impl Fn(&str)) {
     let Some(peers) = peers_of_old_directory(&config.data_dir) else {
         return;
     };
@@ -33,9 +33,11 @@ pub async fn wait_for_earlier_nodes(config: &Config) {
         let Some(peer) = find_earlier_node(&settings, &peers).await else {
             return;
         };
+        let problem = tanda_cluster::earlier_node_problem(peer);
         if round % LOG_EVERY == 0 {
-            tracing::error!("{}", tanda_cluster::unfinalized_problem(peer));
+            tracing::error!("{problem}");
         }
+        on_waiting(&problem);
         sleep(ASK_EVERY).await;
     }
 }
@@ -43,6 +45,9 @@ pub async fn wait_for_earlier_nodes(config: &Config) {
 fn peers_of_old_directory(path: &Path) -> Option<Vec<String>> {
     // A node that has lost its log has a new identity, which has no version yet.
     fs::read_dir(shard_path(path)).ok()?.next()?.ok()?;
+    if damaged_path(path).exists() {
+        return None;
+    }
     let file = ClusterFile::read(path).ok()??;
     (marked_cluster_version(path)? < CLUSTER_VERSION_MIN).then_some(file.peers)
 }

@@ -8,7 +8,6 @@ mod compare;
 mod ledger;
 mod message;
 mod observation;
-
 mod races;
 mod script;
 #[doc(hidden)]

@@ -33,7 +33,6 @@ pub(crate) struct Layout {
     pub(crate) nodes: usize,
     /// Data groups per node.
     pub(crate) shards: u8,
-
     /// Changes the configuration of each node.
     pub(crate) configure: fn(&mut NodeConfig),
 }
@@ -43,7 +42,6 @@ impl Layout {
         Self {
             nodes,
             shards,
-
             configure: |_| (),
         }
     }
@@ -167,7 +165,6 @@ impl Broker {
         config.node.engine.seed = core::array::from_fn(|_| self.random.draw());
         config.seed = self.random.draw();
         config.info.shards = self.layout.shards;
-
         config.node.readers = 4;
         (self.layout.configure)(&mut config.node);
         config.init = node == 0;

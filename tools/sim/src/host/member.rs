@@ -15,7 +15,6 @@ pub(crate) struct MemberSettings {
     pub(crate) replication: u32,
     /// Data groups per node.
     pub(crate) shards: u8,
-
     zones: usize,
     replace_after_ms: u64,
     /// The host has lost its data to damage.
@@ -55,7 +54,6 @@ impl MemberSettings {
             hosts,
             replication,
             shards: shards.unwrap_or(drawn),
-
             zones: 1 + random.index(3),
             replace_after_ms: *random.pick(&[3_000, 30_000]).unwrap_or(&0),
             has_belonged: false,
@@ -80,7 +78,6 @@ impl MemberSettings {
         config.info.zone = (host % self.zones).to_string();
         config.info.replication = self.replication;
         config.info.shards = self.shards;
-
         config.has_belonged = self.has_belonged;
         config.init = self.is_founder;
         if !self.is_founder || self.founder_asks || self.has_belonged {

@@ -7,7 +7,6 @@ use tanda_model::manage::controls::{
     Request, SetControl,
 };
 use tanda_model::policy::arguments::refused;
-
 use tanda_model::{Millis, QueueNotFound, ReplyTo, TopologyCode, TopologyError};
 
 use super::validate::DURATION_MS_MAX;

@@ -90,7 +90,6 @@ impl Creator<'_> {
                 .apply(QueueDefinition::new(&values, &config.defaults)?);
             check_name(&name, definition.is_paired)?;
             check_settings(self.core, &self.core.throttles, vhost, &definition.values)?;
-
             Ok(NewQueue {
                 vhost,
                 name,

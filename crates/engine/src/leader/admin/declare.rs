@@ -127,7 +127,6 @@ impl Declarer<'_> {
             Ok(index) => {
                 self.core.metrics_mut().on_declared();
                 let queue = self.core.queue(index);
-
                 let declared = DeclaredQueue {
                     name: queue.identity().name.to_string(),
                     messages: queue.depth(),

@@ -3,7 +3,6 @@
 use tanda_model::manage::policy::{
     ListPolicies, PolicyEntry, Reply, Request, SetThrottleOverride, ThrottleOverride,
 };
-
 use tanda_model::{PolicyKind, ReplyTo, ThrottleLimit, TopologyError, VhostId};
 
 use crate::leader::catalog::Catalog;

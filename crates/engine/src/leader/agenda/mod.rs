@@ -64,8 +64,8 @@ pub(crate) struct Agenda {
     pub(crate) job_batches: JobBatchAgenda,
     /// Queues that have left the meta group, and still have messages or keys in it.
     pub(crate) discards: BTreeSet<QueueId>,
-    /// When and at which queue the conversion of an earlier cluster version's state continues.
-    pub(crate) conversion: Option<(Millis, QueueIndex)>,
+    /// After an upgrade: when and at which queue the logging of earlier key expiries continues.
+    pub(crate) earlier_expiries: Option<(Millis, QueueIndex)>,
 }
 
 impl Agenda {
@@ -130,7 +130,7 @@ impl Agenda {
             self.emptied.next_time(),
             self.ledgers.next_time(),
             self.job_batches.timers.next_time(),
-            self.conversion.map(|(at, _)| at),
+            self.earlier_expiries.map(|(at, _)| at),
         ]
         .into_iter()
         .flatten()

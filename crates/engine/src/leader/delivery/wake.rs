@@ -9,7 +9,6 @@ use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::throttled::waking::Waker;
-
 use crate::leader::throttle::sorter::Sorter;
 use crate::leader::throttle::ticket_review::TicketReview;
 use crate::storage::fetches::Waiter;
@@ -40,7 +39,6 @@ impl ThrottleWaker<'_> {
         if !self.core.throttles.has_work(cx.now) {
             return;
         }
-
         self.recheck_buckets(cx.now);
         self.drain_queues();
         let throttles = &mut self.core.throttles;

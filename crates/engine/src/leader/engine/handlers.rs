@@ -57,7 +57,8 @@ handlers! {
     operation_runner = crate::leader::inspect::operations::OperationRunner(
         core; inbound, routes
     );
-    operation_starter = crate::leader::inspect::operations::start::OperationStarter(core; operations);
+    operation_starter =
+        crate::leader::inspect::operations::start::OperationStarter(core; operations);
     kv = crate::leader::kv::Kv(core; routes, watches);
     locator = crate::leader::groups::placement::locate::Locator(core; calls, directory);
     message_importer = crate::leader::enqueue::import::MessageImporter(core; inbound);

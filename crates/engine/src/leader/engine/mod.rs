@@ -416,7 +416,7 @@ impl Engine {
             self.core.change().flow().run_handovers();
         }
         timers!(self).trim_emptied(cx);
-        timers!(self).convert_earlier_state(cx);
+        timers!(self).log_earlier_expiries(cx);
         Ledgers::new(&mut self.core.change()).write_due(cx);
         for _ in 0..CLIENT_TIMERS_MAX {
             let abandoned = graces!(self).end_next_grace(cx);

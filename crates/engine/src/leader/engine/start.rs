@@ -110,7 +110,7 @@ impl Engine {
             engine.core.append(cx);
         }
         if engine.core.config().cluster_version < CLUSTER_VERSION_MIN {
-            engine.core.change().agenda_mut().conversion = Some((Millis(0), 0));
+            engine.core.change().agenda_mut().earlier_expiries = Some((Millis(0), 0));
         }
         if engine.core.config().is_replicated {
             engine.watches.eviction.await_watches(now);

@@ -84,10 +84,7 @@ impl Inspector<'_> {
             dead_letter_queue: self.queues.dead_letters_of(index).map(name_of),
             parent: self.queues.source_of(index).map(name_of),
             config,
-            own_config: queue
-                .policy
-                .settings()
-                .map(|_| Box::new(queue.definition().to_config(queue.own_settings()))),
+            own_config: None,
             counts: queue.counts(),
         })
     }

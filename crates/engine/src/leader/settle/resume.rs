@@ -44,7 +44,6 @@ impl Resumptions<'_> {
             );
         }
         self.core.subscriptions().on_subscribe(cx, sub, spec);
-
         let found = self.core.consumers.find(sub);
         let Some((consumer, it)) = found.and_then(|at| Some((at, self.core.consumers.at_mut(at)?)))
         else {

@@ -203,7 +203,6 @@ impl Messages<'_> {
             let [from_id, to_id] = [from, to].map(|it| self.store.queue(it).identity().id);
             begin(&mut self.store.record, Kind::Moved, from_id, cx.now);
             self.store.record.extend_from_slice(&to_id.0.to_be_bytes());
-
             self.store.record.push(reason as u8 | MOVE_HAS_DEPARTURE);
             self.store.record.push(departure as u8);
             put_positions(&mut self.store.record, &old);

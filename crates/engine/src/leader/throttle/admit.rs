@@ -21,7 +21,6 @@ use crate::leader::store::access::QueueParts;
 use crate::state::queue::entries::Slot;
 use crate::storage::fetches::Waiter;
 use crate::throttle::availability::Availability;
-
 use crate::throttle::registry::Throttles;
 use crate::throttle::rules::Declarer;
 

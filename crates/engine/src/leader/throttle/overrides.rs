@@ -2,7 +2,6 @@
 
 use tanda_model::manage::policy::{ListThrottleOverrides, ThrottleOverride};
 use tanda_model::policy::arguments::refused;
-
 use tanda_model::{
     Millis, ParameterKey, ThrottleLimit, ThrottleUnit, TopologyCode, TopologyError, VhostId,
 };

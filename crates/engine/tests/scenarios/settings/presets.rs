@@ -20,7 +20,6 @@ fn presets() -> Presets {
 fn with_presets() -> Broker {
     Broker::over(Harness::with_config(EngineConfig {
         presets: presets(),
-
         ..EngineConfig::default()
     }))
 }

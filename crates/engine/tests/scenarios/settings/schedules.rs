@@ -312,7 +312,6 @@ fn a_duplicate_occurrence_is_a_miss() {
         let mut spec = every(10_000);
         spec.message.fairness_key = "acme".to_owned();
         let mut b = with_schedule(&format!("{settings} dedup-window=100"), spec);
-
         let tick = |b: &mut Broker| {
             b.advance(10_000);
             b.h.run_scripts();

@@ -52,7 +52,6 @@ type CallKey = (NodeId, u128);
 pub enum CallError {
     /// The request may or may not have run.
     Unreachable,
-
     /// The call failed for this reason.
     Failed(String),
 }

@@ -22,7 +22,6 @@ fn view_of(own: u64) -> ClusterView {
     };
     ClusterView {
         own_id: Some(NodeId(own)),
-
         nodes: [1, 2].map(node).into(),
         ..ClusterView::default()
     }

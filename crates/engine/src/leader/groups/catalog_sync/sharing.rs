@@ -18,7 +18,6 @@ use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::groups::placement::directory::Directory;
 use crate::leader::groups::placement::locate::Locator;
 use crate::leader::groups::throttle_grants::Grantor;
-
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 
@@ -32,7 +31,7 @@ pub(crate) struct Sharing {
     copies: BTreeMap<GroupId, GroupCopy>,
     pub(crate) confirmations: Confirmations,
     pub(crate) reports: SettingsReports,
-    /// In a data group, the `Share` orders that are answered once their policies apply.
+    /// In a data group, the orders with catalog changes that are answered once their policies apply.
     pub(super) unapplied: Vec<ReplyTo>,
 }
 
@@ -200,7 +199,7 @@ impl Sharer<'_> {
                 (copy.retry_at, copy.survey_at) = (None, None);
                 continue;
             }
-            // Changes that arrive while a `Share` is in flight go together in the next.
+            // Changes that arrive while an order is in flight go together in the next.
             let is_due = match copy.retry_at {
                 Some(_) => copy.retry_at.take_if(|at| *at <= cx.now).is_some(),
                 None => copy.sent <= copy.confirmed,

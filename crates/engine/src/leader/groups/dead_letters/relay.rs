@@ -19,7 +19,6 @@ pub(crate) struct Relays {
 #[derive(Debug)]
 struct Relay {
     reply: ReplyTo,
-
     outcomes: Vec<Outcome>,
     groups_left: usize,
 }
@@ -38,7 +37,6 @@ impl Relays {
         &mut self,
         cx: &mut Cx<'_>,
         reply: ReplyTo,
-
         outcomes: Vec<Outcome>,
         groups_left: usize,
     ) -> u64 {

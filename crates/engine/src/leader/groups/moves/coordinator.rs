@@ -7,7 +7,6 @@
 use tanda_model::cluster::call::{Order, ReturnKind};
 use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
-
 use tanda_model::{AdminReply, GroupId, GroupReply, Millis, NodeId, QueueId, ReplyTo, VhostId};
 
 use super::balance::Balancer;

@@ -95,7 +95,6 @@ impl Allotter<'_> {
             .or_default()
             .insert(request.group, demand);
         // After a refusal, the only user of a throttle asks for tokens, and becomes the owner.
-
         let limit = (self.0.throttles.of_bucket(bucket))
             .filter(|it| it.owner().is_none() && !it.is_only_for(request.group))
             .and_then(|_| Availability::new(self.0.throttles, bucket, cx.now).sole_limit())

@@ -87,7 +87,6 @@ impl Relayed {
         if self.letters.is_empty() {
             return None;
         }
-
         for run in self.held.chunk_by(|a, b| a.destination == b.destination) {
             let entries = &store.queue(from).entries;
             let waiters = run.iter().filter_map(|it| it.waiter);
