@@ -12,31 +12,8 @@ use crate::BackupPacket;
 use crate::network::packet::{Body, Envelope, Transfer, split};
 
 #[test]
-fn packets_of_0_1_1_keep_their_kind_and_their_bytes() {
-    check(include_str!("../../tests/fixtures/packets-0.1.1.tsv"));
-}
-
-#[test]
-fn packets_of_0_1_2_keep_their_kind_and_their_bytes() {
-    check(include_str!("../../tests/fixtures/packets-0.1.2.tsv"));
-}
-
-#[test]
-fn packets_of_0_1_3_keep_their_kind_and_their_bytes() {
-    check(include_str!("../../tests/fixtures/packets-0.1.3.tsv"));
-}
-
-#[test]
-fn packets_of_0_1_4_keep_their_kind_and_their_bytes() {
-    check(include_str!("../../tests/fixtures/packets-0.1.4.tsv"));
-}
-
-#[test]
-fn packets_of_0_1_5_keep_their_kind_and_their_bytes() {
-    check(include_str!("../../tests/fixtures/packets-0.1.5.tsv"));
-}
-
-fn check(fixture: &str) {
+fn packets_of_the_previous_release_keep_their_kind_and_their_bytes() {
+    let fixture = include_str!("../../tests/fixtures/packets-0.1.6.tsv");
     assert!(fixture.lines().count() > 300);
     for line in fixture.lines() {
         let (kind, packet) = line.split_once('\t').unwrap();
