@@ -530,11 +530,9 @@ fn a_backup_delays_only_the_pause_and_a_repeated_request_joins() {
     w.advance(100);
     w.settle();
     assert_eq!(w.answers, [Ok(()), Ok(())]);
-    assert_eq!(
-        w.chunks.last().unwrap().records.len(),
-        1,
-        "the pause copies only the settings"
-    );
+    let records = w.chunks.last().unwrap().records.iter();
+    let kinds: Vec<_> = records.map(|it| tanda_engine::record_kind(it)).collect();
+    assert_eq!(kinds, ["Queue", "Ledger"], "the pause copies no message");
 }
 
 #[test]
@@ -610,6 +608,10 @@ fn a_copy_that_cannot_catch_up_ends() {
             let request = QueueRequest::Publish(batch(&messages));
             w.handle(1, Request::Queue(build::reply_to(CONN, 0), request));
             w.copy_chunk();
+            // The slower publisher sends once in each round trip, and the faster one for each chunk.
+            if moves {
+                w.store_read_chunks();
+            }
         }
         match moves {
             true => assert_eq!(w.answers, [Ok(())]),
