@@ -57,7 +57,6 @@ impl QueueDefinition {
             };
             set(Setting::MaxLength, Some(messages.into()));
             set(Setting::Overflow, Some(overflow.into()));
-            set(Setting::DeadLetterOn, Some("failure".into()));
         }
         queue
     }

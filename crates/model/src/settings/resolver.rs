@@ -40,8 +40,7 @@ pub struct PolicyValues {
     pub of_operator: Vec<Setting>,
     /// The value of `throttles`, with the names that they have in the virtual host.
     pub throttles: Vec<ThrottleSpec>,
-    /// A policy with `apply-to: fila_queues` has a length limit.
-    pub limits_fila_queues: bool,
+
     /// The operator policy's `max-in-flight-per-key`.
     pub key_in_flight_cap: Option<u32>,
     /// The ordering that the policy asks for, even if its key does not reach the type.
@@ -315,7 +314,7 @@ impl<'a> Resolver<'a> {
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "few defaults are derived")]
     fn derived(&self, setting: Setting) -> Option<SettingValue> {
-        use Setting::{DeadLetterExchange, DeadLetterQueue, MaxLengthBytes, MessageTtl, TtlHeader};
+        use Setting::DeadLetterQueue;
         let has = |setting| self.given(setting).is_some();
         let choose = |condition, yes: &str, no| if condition { yes } else { no }.into();
         let number = |setting| self.given(setting)?.as_integer();
@@ -333,26 +332,6 @@ impl<'a> Resolver<'a> {
             Setting::DeadLetterStrategy => {
                 let has_queue = self.get(DeadLetterQueue) != Some(Flag(false));
                 choose(has_queue, "at-least-once", "at-most-once")
-            }
-            Setting::DeadLetterOn => {
-                // Stored policies for all queues rely on `max-length` discarding the overflow.
-                let is_limited = self.queue.values.has(Setting::MaxLength)
-                    || self.policy.is_some_and(|it| it.limits_fila_queues);
-                let others = [
-                    MessageTtl,
-                    TtlHeader,
-                    MaxLengthBytes,
-                    DeadLetterExchange,
-                    DeadLetterQueue,
-                ];
-                // Some messages keep the expiry time that a removed TTL gave them.
-                let had_ttl =
-                    self.queue.replaced.has(MessageTtl) || self.queue.replaced.has(TtlHeader);
-                choose(
-                    is_limited || had_ttl || others.into_iter().any(has),
-                    "all",
-                    "failure",
-                )
             }
             _ => return None,
         })

@@ -141,6 +141,7 @@ const LIMIT: Spec = Spec {
     ..RABBITMQ
 };
 
+const TO_A_QUEUE: DefaultValue = Derived("at-least-once to a queue, otherwise at-most-once");
 /// About 317 years, far from overflowing a timestamp.
 const DURATION_MS_MAX: i64 = 10_000_000_000_000;
 const COUNT_MAX: i64 = u32::MAX as i64;
@@ -366,12 +367,11 @@ settings! {
         /// What happens to a dead letter that its target cannot take: it is dropped
         /// (`at-most-once`), or it waits in this queue (`at-least-once`).
         DeadLetterStrategy = "dead-letter-strategy", Choice(&["at-most-once", "at-least-once"]),
-            RABBITMQ, defaults: [Derived("at-least-once to a queue, otherwise at-most-once"); 3];
+            RABBITMQ, defaults: [TO_A_QUEUE, TO_A_QUEUE, Word("at-least-once")];
         /// With `all`, jobs that expire or overflow are dead-lettered like failed ones. With
         /// `failure`, they are dropped.
         DeadLetterOn = "dead-letter-on", Choice(&["failure", "all"]), PLAIN,
-            defaults: [Word("all"), Word("all"),
-                Derived("all with a TTL, length limit or other target, otherwise failure")];
+            defaults: [Word("all"); 3];
     }
     "Fairness, ordering and deduplication" {
         /// What the tenants share in proportion to their weights: the number of `deliveries`,

@@ -242,7 +242,9 @@ impl FamilyHistory {
         };
         let source = &self.family.source;
         let is_at_most_once = is(source, S::DeadLetterStrategy, "at-most-once".into())
-            || has(source, &[S::DeadLetterExchange]) && is_default(source, S::DeadLetterStrategy);
+            || self.family.source_type != QueueType::Fila
+                && has(source, &[S::DeadLetterExchange])
+                && is_default(source, S::DeadLetterStrategy);
         let target_discards = |queue: &String| {
             let limits = [S::MaxAttempts, S::DeliveryLimit];
             let has_default_limit = self.family.paired.as_ref() != Some(queue)
@@ -252,13 +254,7 @@ impl FamilyHistory {
                 || has_default_limit
                 || is_capped(queue) && is_at_most_once
         };
-        // Without the policy, `dead-letter-on` is `failure` again, but a message keeps its own TTL.
-        let ttl_headers = self.possible(source, Layer::Policy, S::TtlHeader, since);
-        let may_revert = self.family.source_type == QueueType::Fila
-            && is_default(source, S::DeadLetterOn)
-            && ttl_headers.iter().any(Option::is_some);
-        may_revert
-            || is(source, S::DeadLetterQueue, SettingValue::Flag(false))
+        is(source, S::DeadLetterQueue, SettingValue::Flag(false))
             || is(source, S::DeadLetterOn, "failure".into()) && evicts(source)
             || self.family.targets().any(target_discards)
     }

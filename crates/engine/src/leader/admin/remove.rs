@@ -32,7 +32,8 @@ pub(super) fn slice_queues(config: &EngineConfig) -> usize {
 pub(crate) struct OnlyIf {
     /// The queue has no consumers.
     pub(crate) unused: bool,
-    /// The queue has no ready messages, and no final job needs it.
+    /// The queue has no ready messages, its automatic dead-letter queue has none at all, and no
+    /// final job needs it.
     pub(crate) empty: bool,
     /// Neither the queue nor its automatic dead-letter queue has a message in any state, a
     /// schedule, an unfinished job batch or a consumer.
@@ -119,6 +120,13 @@ impl Remover<'_> {
         let messages = queue.depth() + letters;
         if only.empty && messages > 0 {
             let text = format!("{} not empty", self.core.lookup().text_of(index));
+            return Err(TopologyError::new(precondition, text));
+        }
+        let dead_letters = self.core.dead_letters_of(index);
+        if let Some(it) =
+            dead_letters.filter(|it| only.empty && self.core.queue(*it).messages() > 0)
+        {
+            let text = format!("{} not empty", self.core.lookup().text_of(it));
             return Err(TopologyError::new(precondition, text));
         }
         if only.empty && !needed_queues(self.core, vhost, Some(name)).is_empty() {

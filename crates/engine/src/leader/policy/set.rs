@@ -11,6 +11,8 @@ use tanda_model::policy::arguments::refused;
 use tanda_model::settings::{PolicyValues, QueueType, Setting};
 use tanda_model::{AppliedPolicy, ApplyTo, PolicyKind, TopologyError};
 
+use crate::record::queue::DEAD_LETTER_SUFFIX;
+
 /// Backtracking patterns per virtual host. Every new queue is matched against all of them.
 const BACKTRACKING_MAX: usize = 16;
 /// The cost of matching a backtracking pattern, where a linear one costs 1.
@@ -49,22 +51,37 @@ pub(crate) struct Matched {
 
 type Names = [Option<Arc<str>>; 2];
 
+/// Everything that a [`Matched`] depends on.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct MatchKey {
+    names: Names,
+    object: Object,
+    /// For each policy of a dead-letter queue, whether its pattern matches the source queue too.
+    match_source: [bool; 2],
+}
+
+/// These would delete dead letters, so a pattern that was written for the source does not set them.
+const DELETING: [Setting; 4] = [
+    Setting::MessageTtl,
+    Setting::MaxLength,
+    Setting::MaxLengthBytes,
+    Setting::DeliveryLimit,
+];
+
 impl Matched {
-    fn new(names: Names, found: [Option<&Compiled>; 2], object: Object, vhost: &str) -> Self {
+    fn new(key: MatchKey, found: [Option<&Compiled>; 2], vhost: &str) -> Self {
         let none = Definition::default();
         let [policy, operator] = found.map(|it| it.map_or(&none, |it| &it.definition));
         let mut merged = PolicyValues {
             ordering: PolicyValues::ordering_of(&policy.values),
             ..PolicyValues::default()
         };
-        for it in found.into_iter().flatten() {
-            for (setting, value) in it
-                .definition
-                .values
-                .iter()
-                .filter(|(key, _)| it.reaches(*key, object))
-            {
-                merged.limits_fila_queues |= it.is_for_fila && setting == Setting::MaxLength;
+        let policies = found.into_iter().zip(key.match_source);
+        for (it, matches_source) in policies.filter_map(|(it, flag)| Some((it?, flag))) {
+            let applies = |setting| {
+                it.reaches(setting, key.object) && !(matches_source && DELETING.contains(&setting))
+            };
+            for (setting, value) in it.definition.values.iter().filter(|it| applies(it.0)) {
                 let earlier = merged.values.get(setting);
                 if !earlier.is_some_and(|it| {
                     is_within_cap(setting.name(), &it.to_amqp(), &value.to_amqp())
@@ -89,7 +106,7 @@ impl Matched {
         merged.key_in_flight_cap = cap.and_then(|it| it.as_integer()?.try_into().ok());
         let (table, keys) = policy.capped_by(operator);
         Self {
-            names,
+            names: key.names,
             table,
             keys,
             values: merged,
@@ -158,7 +175,7 @@ pub(crate) struct PolicySet {
     /// By falling priority, then by name.
     policies: Vec<Compiled>,
     /// Shared by all objects that match the same policies.
-    merged: BTreeMap<(Names, Object), Arc<Matched>>,
+    merged: BTreeMap<MatchKey, Arc<Matched>>,
 }
 
 impl PolicySet {
@@ -237,11 +254,22 @@ impl PolicySet {
         if names == [None, None] {
             return None;
         }
-        let key = (names, object);
+        let source = name
+            .strip_suffix(DEAD_LETTER_SUFFIX)
+            .filter(|_| object == Object::DeadLetterQueue);
+        let match_source = found.map(|it| {
+            it.zip(source)
+                .is_some_and(|(it, name)| it.pattern.matches(name))
+        });
+        let key = MatchKey {
+            names,
+            object,
+            match_source,
+        };
         if let Some(known) = self.merged.get(&key) {
             return Some(Arc::clone(known));
         }
-        let matched = Arc::new(Matched::new(key.0.clone(), found, object, vhost));
+        let matched = Arc::new(Matched::new(key.clone(), found, vhost));
         if self.merged.len() >= MERGED_MAX {
             self.merged.clear();
         }

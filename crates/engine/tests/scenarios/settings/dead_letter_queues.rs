@@ -1,7 +1,9 @@
 //! Settings of an automatic dead-letter queue.
 
+use tanda_model::{ApplyTo, PolicyKind, Settlement};
+
 use super::scripted;
-use crate::scenarios::broker::{Broker, CLIENT, job};
+use crate::scenarios::broker::{Broker, CLIENT, job, jobs};
 use crate::scenarios::declared::REJECT;
 
 fn pair(source: &str, dead_letters: &str) -> Broker {
@@ -99,4 +101,70 @@ fn a_redrive_does_not_overfill_a_byte_limit() {
     reject(&mut b, "a b c");
     assert_eq!(b.redrive("jobs.dlq", 0), 2);
     assert_eq!([b.take_all("jobs"), b.take_all("jobs.dlq")], ["a b", "c"]);
+}
+
+#[test]
+fn a_job_queue_keeps_what_any_policy_makes_it_lose() {
+    for apply_to in [ApplyTo::All, ApplyTo::Queues, ApplyTo::FilaQueues] {
+        for kind in [PolicyKind::Regular, PolicyKind::Operator] {
+            let mut b = Broker::with_settings("");
+            b.apply_policy((kind, apply_to), "^jobs", "max-length=1")
+                .unwrap();
+            b.send(&jobs(["a", "b", "c"]));
+            b.run();
+            assert_eq!([b.take_all("jobs.dlq"), b.take_all("jobs")], ["a b", "c"]);
+        }
+    }
+}
+
+#[test]
+fn a_job_that_expires_by_its_own_ttl_is_dropped_only_by_an_explicit_setting() {
+    for (settings, kept) in [
+        ("", "a"),
+        ("expect-drops=true", "a"),
+        ("dead-letter-on=failure", ""),
+    ] {
+        let mut b = Broker::with_settings(settings);
+        b.send(&[job("a").ttl(5)]);
+        b.advance(10);
+        assert_eq!(b.take_all("jobs.dlq"), kept, "{settings}");
+    }
+}
+
+#[test]
+fn a_job_queue_keeps_a_dead_letter_that_its_exchange_cannot_route() {
+    for (strategy, waiting) in [("", 1), (" dead-letter-strategy=at-most-once", 0)] {
+        let mut b = Broker::with_settings(&format!("dead-letter-exchange=later{strategy}"));
+        reject(&mut b, "a");
+        assert_eq!(b.counts("jobs").dead_letters_waiting, waiting);
+    }
+}
+
+#[test]
+fn only_a_pattern_that_spares_the_source_lets_a_policy_delete_dead_letters() {
+    for limit in ["message-ttl=100", "max-length=0", "max-length-bytes=0"] {
+        for (pattern, kept) in [("", "a"), ("^jobs", "a"), (r"\.dlq$", "")] {
+            let mut b = Broker::with_settings("");
+            reject(&mut b, "a");
+            b.apply_policy((PolicyKind::Regular, ApplyTo::FilaQueues), pattern, limit)
+                .unwrap();
+            b.advance(1_000);
+            b.restart(0);
+            assert_eq!(b.take_all("jobs.dlq"), kept, "{pattern}: {limit}");
+        }
+    }
+}
+
+#[test]
+fn a_queue_with_dead_letters_is_not_empty() {
+    let mut b = Broker::with_settings("");
+    reject(&mut b, "a");
+    let client = b.client();
+    let (_, text) = b.remove(client, "jobs", (false, true)).unwrap_err();
+    assert!(
+        text.contains("'jobs.dlq'") && text.ends_with("not empty"),
+        "{text}"
+    );
+    b.take("jobs.dlq", Settlement::Ack);
+    assert_eq!(b.remove(client, "jobs", (false, true)), Ok(0));
 }
