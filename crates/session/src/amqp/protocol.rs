@@ -229,7 +229,8 @@ impl OpenState<Amqp> for Open {
         renewal::finish(self, link, answer).map_err(|fault| fault.by(connection::UpdateSecret::ID))
     }
 
-    fn forget_permissions(&mut self) {
+    fn on_permissions_changed(&mut self, link: &mut Link) {
+        renewal::cancel_forbidden_consumers(self, link);
         self.repeat.forget();
         for number in self.channels.numbers() {
             if let Some(channel) = self.channels.find(number) {

@@ -32,7 +32,6 @@ pub(super) fn finish(open: &mut Open, link: &mut Link, answer: LoginResult) -> R
                     true => Fault::new(ReplyCode::ConnectionForced, error.reason()),
                     false => refused(),
                 })?;
-            cancel_forbidden_consumers(open, link);
         }
         Ok(identity) if !is_foreign(&*identity) => {
             link.access.identity = identity;
@@ -43,12 +42,12 @@ pub(super) fn finish(open: &mut Open, link: &mut Link, answer: LoginResult) -> R
         Err(_) if link.access.identity.needs_no_renewal() => {}
         Ok(_) | Err(_) => return Err(refused()),
     }
-    open.forget_permissions();
+    open.on_permissions_changed(link);
     link.outbound.method(0, connection::UpdateSecretOk {});
     Ok(())
 }
 
-fn cancel_forbidden_consumers(open: &mut Open, link: &mut Link) {
+pub(super) fn cancel_forbidden_consumers(open: &mut Open, link: &mut Link) {
     for token in open.consumers.by_token.keys().copied().collect::<Vec<_>>() {
         if let Some(consumer) = open.consumers.by_token.get(&token)
             && matches!(consumer.stage, Stage::Starting { .. } | Stage::Live)

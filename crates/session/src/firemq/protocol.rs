@@ -165,7 +165,8 @@ impl OpenState<Fire> for Open {
         Ok(())
     }
 
-    fn forget_permissions(&mut self) {
+    fn on_permissions_changed(&mut self, link: &mut Link) {
+        renewal::cancel_forbidden_subscriptions(self, link);
         self.written = None;
     }
 

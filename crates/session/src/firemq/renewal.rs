@@ -32,7 +32,11 @@ pub(super) fn finish(open: &mut Open, link: &mut Link, answer: LoginResult) {
     if let Err(error) = link.renew_token(answer) {
         return link.outbound.error(&Fault::refused(error.reason()).of(rid));
     }
-    open.forget_permissions();
+    open.on_permissions_changed(link);
+    link.outbound.ok(rid);
+}
+
+pub(super) fn cancel_forbidden_subscriptions(open: &mut Open, link: &mut Link) {
     let live = open.subs.by_token.iter().filter(|(_, sub)| !sub.is_ending);
     let forbidden = live.filter_map(|(token, sub)| {
         Some((
@@ -45,5 +49,4 @@ pub(super) fn finish(open: &mut Open, link: &mut Link, answer: LoginResult) {
         link.unsubscribe(token, Held::Keep);
         open.cancel(link, token, fault);
     }
-    link.outbound.ok(rid);
 }

@@ -299,11 +299,11 @@ impl<P: Protocol> Session for Lifecycle<P> {
         } else {
             self.link.set_now(now);
             P::on_user_changed(&mut self.link, &identity);
-            self.after_output();
         }
         if let State::Open(open) = &mut self.state {
-            open.forget_permissions();
+            open.on_permissions_changed(&mut self.link);
         }
+        self.after_output();
     }
 
     fn summary(&self) -> Option<Summary> {

@@ -173,8 +173,8 @@ pub(crate) trait OpenState<P: Protocol>: Debug {
         Ok(())
     }
 
-    /// Permissions have changed; cached checks must be repeated.
-    fn forget_permissions(&mut self) {}
+    /// Forgets the cached checks, and ends the subscriptions that are no longer permitted.
+    fn on_permissions_changed(&mut self, _link: &mut Link<P>) {}
 
     /// Called when the connection opens and whenever [`Link::is_paused`] may have changed.
     fn on_alarm(&mut self, _link: &mut Link<P>) {}

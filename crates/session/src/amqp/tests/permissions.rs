@@ -353,3 +353,22 @@ fn a_script_and_a_dead_letter_queue_need_more_than_configure() {
         assert!(peer.requests().is_empty());
     }
 }
+
+#[test]
+fn a_consumer_lasts_as_long_as_its_permission() {
+    let reader = || RecordingIdentity {
+        may: vec![(Permission::Read, "q")],
+        ..RecordingIdentity::default()
+    };
+    let mut peer = peer_of(reader());
+    let token = peer.consume_q();
+    peer.session.on_identity(peer.now, Arc::new(reader()));
+    assert!(peer.lines().is_empty());
+
+    peer.session
+        .on_identity(peer.now, Arc::new(RecordingIdentity::default()));
+    let lines = peer.lines();
+    assert!(lines[0].contains("Cancel"), "{lines:?}");
+    peer.deliver(token, 1);
+    assert!(peer.lines().is_empty());
+}

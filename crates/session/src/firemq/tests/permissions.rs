@@ -210,3 +210,17 @@ fn new_permissions_count_at_once() {
         "{lines:?}"
     );
 }
+
+#[test]
+fn a_lost_permission_ends_its_subscription() {
+    let mut peer = Peer::open();
+    let token = peer.subscribe_q();
+    peer.session.on_identity(peer.now, Arc::new(Limited));
+    let lines = peer.lines();
+    assert!(
+        lines[0].starts_with("cancel") && lines[0].contains("code=403"),
+        "{lines:?}"
+    );
+    peer.deliver(token, 1);
+    assert!(peer.lines().is_empty());
+}
