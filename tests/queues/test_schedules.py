@@ -121,8 +121,8 @@ def test_the_command_line(clients: Clients, name: str) -> None:
 def test_a_misleading_pattern_has_a_warning(clients: Clients, name: str, tmp_path: Path) -> None:
     broker, path, file = clients.broker, f"queues/{name}/schedules/a", tmp_path / "a.json"
     clients.create(name, {})
-    assert "warning: the step" in broker.tanda("schedule", "set", name, "a", "--cron=0 0 1 */18 *")
-    assert "exceeds the 12 values" in broker.tanda("schedule", "show", name, "a")
+    assert "warning: the weekday" in broker.tanda("schedule", "set", name, "a", "--cron=0 0 ? * 6L")
+    assert "mean Friday" in broker.tanda("schedule", "show", name, "a")
     shown = broker.api("GET", path)
     assert shown["warnings"] == broker.api("PUT", path, shown)["warnings"]
     entry = {"queue": name, "name": "a", "cron": "0 9 ? * 2"}

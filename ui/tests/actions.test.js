@@ -165,12 +165,12 @@ test("a schedule with a misleading pattern is saved with a warning", async () =>
   await create("polls");
   await ui.go("queues", "/", "polls", "schedules");
   await ui.button("Add schedule").click();
-  await ui.fill({ Name: "poll", "Cron pattern": "*/90 * * * *" });
+  await ui.fill({ Name: "poll", "Cron pattern": "15 10 ? * 6L" });
   await dialog.getByRole("button", { name: "Save" }).click();
-  await dialog.getByText("exceeds the 60 values").waitFor();
+  await dialog.getByText("mean Friday").waitFor();
   await checkPage();
   await dialog.getByRole("button", { name: "Close" }).click();
-  await ui.region("Schedules").getByText("exceeds the 60 values").waitFor();
+  await ui.region("Schedules").getByText("mean Friday").waitFor();
   await checkPage();
 });
 

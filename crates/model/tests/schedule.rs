@@ -162,7 +162,7 @@ fn a_day_field_that_starts_with_a_star_needs_both_to_match() {
 }
 
 #[test]
-fn a_misleading_pattern_is_accepted_with_a_warning() {
+fn a_pattern_that_would_run_at_other_times_is_refused() {
     for (pattern, cause) in [
         ("*/90 * * * *", "60 values of the minute"),
         ("5,10-59/90 * * * *", "\"10-59/90\""),
@@ -170,6 +170,34 @@ fn a_misleading_pattern_is_accepted_with_a_warning() {
         ("0 0 */45 * *", "day of month"),
         ("0 0 1 */18 *", "12 values of the month"),
         ("0 0 * * */14", "day of week"),
+        ("0 9 1-7 * tue", "\"0 9 * * tue#1\""),
+        ("0 9 8-14 1 5", "\"0 9 * 1 fri#2\""),
+        ("0 9 22,23-28 * SUN", "sun#4"),
+        ("0 9 1,2,3,4,5,6,7 * 7", "sun#1"),
+    ] {
+        let rule = cron(pattern, "UTC");
+        let error = Calendar::check(&rule, at("2027-01-01T00:00Z")).unwrap_err();
+        assert!(error.contains(cause), "{pattern}: {error}");
+        // A stored schedule continues.
+        assert!(
+            spec(rule.clone())
+                .times_after("a", at("2027-01-01T00:00Z"))
+                .next()
+                .is_some()
+        );
+        assert_eq!(rule.warnings(), [error]);
+    }
+}
+
+#[test]
+fn a_misleading_pattern_is_accepted_with_a_warning() {
+    for (pattern, cause) in [
+        ("0 9 * * tue#1", ""),
+        ("0 9 1-7 * *", ""),
+        ("0 9 1-7 * */7", ""),
+        ("0 9 1-8 * tue", ""),
+        ("0 9 1-7 * mon,tue", ""),
+        ("0 9 1,15 * 5", ""),
         ("15 10 ? * 6L", "mean Friday"),
         ("15 10 ? * 2-6", "mean Monday"),
         ("15 10 ? * 7#1", "mean Saturday"),

@@ -67,11 +67,13 @@ def test_a_misleading_pattern_has_a_warning(
     connect: Connector, fila: Fila, manage: Management, name: str
 ) -> None:
     assert not manage("set_schedule", fila.create(name), name=name, cron="0 9 * * 1").ok().get("warnings")
-    for cron, cause in (("*/90 * * * *", "*/90"), ("15 10 ? * 6L", "Quartz")):
-        [warning] = manage("set_schedule", name, name=name, cron=cron).ok()["warnings"]
-        assert cause in warning
-        has(manage("schedules", name).ok()["schedules"][0], cron=cron, warnings=[warning])
-        connect.driver.logged("check the cron pattern", name, cause)
+    for refused in ("*/90 * * * *", "0 9 1-7 * tue"):
+        manage("set_schedule", name, name=name, cron=refused).error("http", "bad_request", status=400)
+    cron = "15 10 ? * 6L"
+    [warning] = manage("set_schedule", name, name=name, cron=cron).ok()["warnings"]
+    assert "Quartz" in warning
+    has(manage("schedules", name).ok()["schedules"][0], cron=cron, warnings=[warning])
+    connect.driver.logged("check the cron pattern", name, "Quartz")
 
 
 def test_names_and_keys_may_have_any_character(fila: Fila, manage: Management, name: str) -> None:

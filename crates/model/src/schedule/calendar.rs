@@ -75,7 +75,7 @@ impl Calendar {
                 "the cron pattern {pattern:?} matches no time in {time_zone}; check its day and \
                  month"
             )),
-            _ => Ok(()),
+            _ => rule.mistake().map_or(Ok(()), Err),
         }
     }
 

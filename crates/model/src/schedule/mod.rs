@@ -94,10 +94,21 @@ impl Rule {
         let (Self::Cron { pattern, .. } | Self::CronBothDays { pattern, .. }) = self else {
             return Vec::new();
         };
-        let all = Pattern::new(pattern)
+        let quartz = Pattern::new(pattern).and_then(Pattern::quartz_warning);
+        [self.mistake(), quartz, self.downgrade_warning()]
             .into_iter()
-            .flat_map(Pattern::warnings);
-        all.chain(self.downgrade_warning()).collect()
+            .flatten()
+            .collect()
+    }
+
+    /// Why a new schedule cannot have this rule. A stored one continues, with this as its warning.
+    fn mistake(&self) -> Option<String> {
+        match self {
+            Self::Cron { pattern, .. } | Self::CronBothDays { pattern, .. } => {
+                Pattern::new(pattern)?.mistake()
+            }
+            Self::Every(_) => None,
+        }
     }
 
     /// The warning of a pattern that was stored before format version 7.

@@ -1,5 +1,7 @@
 //! The text of a cron pattern: its day fields, and what its author may have meant otherwise.
 
+use std::collections::BTreeSet;
+
 const WEEKDAYS: [&str; 8] = [
     "Sunday",
     "Monday",
@@ -49,25 +51,52 @@ impl<'a> Pattern<'a> {
         })
     }
 
-    /// Describes the parts that are valid, but probably not what was meant.
-    pub(super) fn warnings(self) -> impl Iterator<Item = String> {
-        let steps = self
-            .0
-            .into_iter()
-            .zip(FIELDS)
-            .filter_map(|(field, (name, values))| {
-                let step = |it: &str| it.split_once('/')?.1.parse::<u32>().ok();
-                let part = field.split(',').find(|it| step(it) > Some(values))?;
-                Some(format!(
-                    "the step of {part:?} exceeds the {values} values of the {name} field, so it \
+    /// Says why the pattern would not run when its author expects.
+    pub(super) fn mistake(self) -> Option<String> {
+        self.large_step().or_else(|| self.weekday_in_week())
+    }
+
+    fn large_step(self) -> Option<String> {
+        let mut fields = self.0.into_iter().zip(FIELDS);
+        fields.find_map(|(field, (name, values))| {
+            let step = |it: &str| it.split_once('/')?.1.parse::<u32>().ok();
+            let part = field.split(',').find(|it| step(it) > Some(values))?;
+            Some(format!(
+                "the step of {part:?} exceeds the {values} values of the {name} field, so it \
                  matches only its first value; for a longer interval, use --every or every_ms"
-                ))
-            });
-        steps.chain(self.quartz_warning())
+            ))
+        })
+    }
+
+    /// Celery needs both day fields to match, so `1-7` and `tue` mean the first Tuesday there.
+    fn weekday_in_week(self) -> Option<String> {
+        let [minute, hour, days, month, weekday] = self.0;
+        let name = |it: &str| Some(it.get(..3)?.to_lowercase());
+        let named = || {
+            WEEKDAYS
+                .into_iter()
+                .find(|it| weekday.len() == 3 && name(it) == name(weekday))
+        };
+        let day = weekday
+            .parse::<usize>()
+            .map_or_else(|_| named(), |it| WEEKDAYS.get(it).copied())?;
+        let mut all = BTreeSet::new();
+        for part in days.split(',') {
+            let (first, last) = part.split_once('-').unwrap_or((part, part));
+            all.extend(first.parse::<u8>().ok()?..=last.parse().ok()?);
+        }
+        let first = *all.first()?;
+        let (short, week) = (name(day)?, first.div_ceil(7).max(1));
+        (all.len() == 7 && all.last()? - first == 6).then(|| {
+            format!(
+                "the days {days:?} and the weekday {weekday:?} match each of those days and every \
+                 {day}; for one {day} a month, write \"{minute} {hour} * {month} {short}#{week}\""
+            )
+        })
     }
 
     /// Quartz needs a `?` as the day of month beside a weekday, and has no weekday 0.
-    fn quartz_warning(self) -> Option<String> {
+    pub(super) fn quartz_warning(self) -> Option<String> {
         let [_, _, "?", _, weekday] = self.0 else {
             return None;
         };

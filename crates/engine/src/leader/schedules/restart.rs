@@ -26,6 +26,8 @@ impl Restart<'_> {
     ) -> Result<Progress, String> {
         let delay_ms = spec.delay_ms(self.name);
         let mut progress = old.map(|it| it.progress).unwrap_or_default();
+        // A deleted schedule of this name may have stored the occurrence whose delay has not passed.
+        let unspread = old.is_none().then(|| self.wall.after_ms(delay_ms));
         let old = old.filter(|it| !is_far_ahead(it.progress.cursor, self.wall));
         progress.cursor = old.map_or(self.wall, |it| self.wall.max(it.progress.cursor));
         let passed = old.and_then(|it| {
@@ -37,7 +39,7 @@ impl Restart<'_> {
             Some(latest.max(stored).after_ms(delay_ms))
         });
         // The cursor stays behind this time, because one that is far ahead means a wrong clock.
-        let from = progress.cursor.max(passed.unwrap_or_default());
+        let from = progress.cursor.max(passed.or(unspread).unwrap_or_default());
         progress.next = self.scratch.around(&spec.rule, from, delay_ms)?.end;
         Ok(progress)
     }

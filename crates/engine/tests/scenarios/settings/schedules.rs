@@ -572,3 +572,21 @@ fn only_a_schedule_that_names_a_weight_changes_that_of_its_key() {
         }
     }
 }
+
+#[test]
+fn a_schedule_that_is_created_again_with_a_spread_repeats_no_occurrence() {
+    let mut b = with_schedule("", every(HOUR_MS));
+    b.advance(HOUR_MS + 1 - b.now().0);
+    assert_eq!(b.fired(), [HOUR_MS / 1_000]);
+    b.on("s", Delete).unwrap();
+    let spread = ScheduleSpec {
+        spread_ms: HOUR_MS,
+        ..every(HOUR_MS)
+    };
+    let next = 2 * HOUR_MS + spread.delay_ms("s");
+    b.set("s", spread).unwrap();
+    b.advance(HOUR_MS - 1);
+    assert!(b.fired().is_empty());
+    b.advance(next - b.now().0);
+    assert_eq!(b.fired(), [next / 1_000]);
+}
