@@ -2,6 +2,7 @@
 
 import json
 import os
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -92,7 +93,8 @@ def test_a_dry_run_predicts_what_a_chain_discards(clients: Clients, name: str, c
     policy = ["policy", "set", name, f"^{queues[0]}$", "--max-length=2"]
     for command in [update, policy, [*policy, "--operator"]]:
         assert discards(clients, *command) == [expected]
-    assert ("are discarded" in clients.broker.tanda(*policy)) == (expected > 0)
+    flags = ["--yes"] if expected else []
+    assert ("are discarded" in clients.broker.tanda(*policy, *flags)) == (expected > 0)
     clients.wait_for_depth(queues[0], 2)
     until(lambda: stored(clients, *queues) == 10 - expected, "the prediction holds")
 
@@ -102,7 +104,7 @@ def test_a_policy_also_limits_the_target_that_its_queues_share(clients: Clients,
     fill(clients, f"{name}b", {"dead-letter-queue": f"{name}.dlq"})
     policy = ["policy", "set", name, f"^{name}", "--max-length=6", "--apply-to=fila_queues"]
     assert discards(clients, *policy) == [0, 2]
-    assert "warning" in clients.broker.tanda(*policy)
+    assert "warning" in clients.broker.tanda(*policy, "--yes")
     until(lambda: stored(clients, name, f"{name}b", f"{name}.dlq") == 18, "two are discarded")
 
 
@@ -124,7 +126,7 @@ def test_a_new_target_is_a_loss_only_if_it_discards(clients: Clients, name: str)
     ],
 )
 @pytest.mark.parametrize("flags", [[], ["--yes"]])
-def test_a_terminal_is_asked_before_a_discard(
+def test_a_discard_needs_confirmation(
     clients: Clients, name: str, line: str, flags: list[str]
 ) -> None:
     tanda, command = clients.broker.tanda, line.replace("@", name).split()
@@ -137,10 +139,26 @@ def test_a_terminal_is_asked_before_a_discard(
     is_displaced = any(it in line for it in ("--priority", "--pattern", "delete"))
     assert (f"would replace policy {name} " in tanda(*command, "--dry-run")) == is_displaced
 
+    assert "without --yes" in tanda(*command, status=2)
     os.write(keyboard, b"n\ny\n")
     assert "[y/N]" in tanda(*command, stdin=terminal, status=1)
     assert clients.settings(name)["max-length"] == 10
     output = tanda(*command, *flags, stdin=terminal)
     assert "are discarded" in output
     assert ("[y/N]" in output) == (not flags)
+    clients.wait_for_depth(name, 2)
+
+
+@pytest.mark.parametrize("refused", [[], [{"name": "x", "type": "missing"}]])
+def test_an_import_needs_confirmation_to_discard(
+    clients: Clients, name: str, refused: list[Any], tmp_path: Path
+) -> None:
+    fill(clients, name, {"queue-type": "classic"})
+    policy = {"name": name, "pattern": f"^{name}$", "definition": {"max-length": 2}}
+    file = tmp_path / "definitions.json"
+    file.write_text(json.dumps({"policies": [policy], "exchanges": refused}))
+    command = ["definitions", "import", str(file)]
+    assert "are discarded" in clients.broker.tanda(*command, status=2)
+    assert clients.settings(name)["max-length"] is None
+    clients.broker.tanda(*command, "--yes", status=len(refused))
     clients.wait_for_depth(name, 2)

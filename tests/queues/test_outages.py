@@ -161,7 +161,7 @@ def test_debounce_and_drop_largest_are_announced_and_explained(clients: Clients,
     text = broker.tanda(*policy, "--max-length=1", "--overflow=drop-largest", "--dry-run")
     assert "drops from the longest backlogs" in text
     assert "debounce replaces" in broker.tanda(*policy, "--debounce=0s", "--dry-run")
-    assert "warning" in broker.tanda(*policy, "--debounce=1h", "--retry-jitter=20")
+    assert "warning" in broker.tanda(*policy, "--debounce=1h", "--retry-jitter=20", "--yes")
     broker.tanda("queue", "update", name, "--retry-jitter=101", status=1)
 
     def publish(doc: str) -> str:

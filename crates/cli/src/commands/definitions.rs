@@ -15,10 +15,11 @@ use tanda_api::{definitions::ImportReport, policy::PolicyDryRun};
 use crate::{
     connect::{Target, decode, segment},
     failure::Failure,
+    input::ConfirmArgs,
     output::{done, json_or_text},
     resources::{
         definitions::{DRY_RUN_PATH, IMPORT_TIMEOUT, PATH, counted_entries},
-        losses,
+        losses::{self, Precheck},
     },
     text::note,
 };
@@ -41,6 +42,8 @@ pub(crate) struct ImportArgs {
     /// Report what the import would do and which queues would lose jobs, and change nothing
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
 }
 
 pub(crate) async fn run(command: DefinitionsCommand, target: Target) -> Result<(), Failure> {
@@ -52,12 +55,21 @@ pub(crate) async fn run(command: DefinitionsCommand, target: Target) -> Result<(
 }
 
 async fn import(args: ImportArgs, mut target: Target) -> Result<(), Failure> {
+    let vhost = target.take_vhost();
     let base = if args.dry_run { DRY_RUN_PATH } else { PATH };
-    let path = path(base, &mut target);
     let document = read(&args.file, "import")?;
     let mut http = target.http()?;
     http.set_timeout(IMPORT_TIMEOUT);
-    let answer = http.ask(&path, &document).await?;
+    if !args.dry_run {
+        let precheck = Precheck {
+            api: &http,
+            path: path(DRY_RUN_PATH, vhost.as_deref()),
+            body: &document,
+            action: "import the definitions".to_owned(),
+        };
+        precheck.confirm(args.confirm).await?;
+    }
+    let answer = http.ask(&path(base, vhost.as_deref()), &document).await?;
     let report: ImportReport = decode(&answer)?;
     json_or_text(target.json, &answer, |out| {
         if args.dry_run {
@@ -114,15 +126,15 @@ fn read(path: &Path, verb: &str) -> Result<Value, Failure> {
 }
 
 async fn export(mut target: Target) -> Result<(), Failure> {
-    let path = path(PATH, &mut target);
+    let path = path(PATH, target.take_vhost().as_deref());
     let document = target.http()?.read(&path).await?;
     done(true, &document, "")
 }
 
 /// The API path for the virtual host given by `--vhost`, or for the whole broker.
-fn path(base: &str, target: &mut Target) -> String {
-    match target.take_vhost() {
-        Some(vhost) => format!("{base}/{}", segment(&vhost)),
+fn path(base: &str, vhost: Option<&str>) -> String {
+    match vhost {
+        Some(vhost) => format!("{base}/{}", segment(vhost)),
         None => base.to_owned(),
     }
 }

@@ -27,8 +27,8 @@ pub(crate) struct Precheck<'a> {
 }
 
 impl Precheck<'_> {
-    /// Warns of discarded messages, and then asks on a terminal. A script continues, so that its
-    /// success depends neither on the backlog nor on the availability of every queue.
+    /// Lists the jobs that the change could discard, and then needs a confirmation. So does a
+    /// change that cannot be checked.
     pub(crate) async fn confirm(self, confirm: ConfirmArgs) -> Result<PolicyDryRun, Failure> {
         let found = self.run().await;
         let warnings = match &found {
@@ -40,13 +40,14 @@ impl Precheck<'_> {
         for warning in &warnings {
             note(format_args!("warning: {warning}"));
         }
-        if !warnings.is_empty() && confirm.is_interactive() {
+        if !warnings.is_empty() {
             confirm.ask(&self.action, "Apply the change?")?;
         }
         Ok(found.unwrap_or_default())
     }
 
-    /// Finds nothing if the broker will refuse the change too.
+    /// Finds nothing if the broker will refuse the change too. An import's report has the field
+    /// `losses` as well, even if it refuses some entries.
     async fn run(&self) -> Result<PolicyDryRun, Failure> {
         let (status, body) = self
             .api

@@ -255,7 +255,8 @@ fn an_import_applies_its_policies_together_and_after_their_routes() {
         "queues": [{"name": "dead"}],
         "bindings": [{"source": "x", "destination": "dead"}],
     });
-    broker.ok_with("definitions import -", &document.to_string());
+    // The check before the import does not know the new route.
+    broker.ok_with("definitions import - --yes", &document.to_string());
     assert_eq!(
         broker.ok("consume dead --ack --count 2 --raw --wait 30s"),
         "1\n2\n"

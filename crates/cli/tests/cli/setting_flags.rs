@@ -65,17 +65,17 @@ fn a_command_warns_if_the_queue_will_discard_messages() {
         ("send q 1 2 3", ""),
         ("queue update q --message-ttl 1d", ""),
         ("queue update q --ordering queue", "pending"),
-        ("queue update q --dead-letter-queue false", discards),
+        ("queue update q --dead-letter-queue false --yes", discards),
         ("queue update q --max-attempts unlimited", ""),
         (
-            "queue update q --message-ttl 1h",
+            "queue update q --message-ttl 1h --yes",
             "older than 1h; they are discarded",
         ),
         (
-            "queue update q --max-length 1",
+            "queue update q --max-length 1 --yes",
             "up to 2 jobs at once: max-length",
         ),
-        ("policy set p ^q$ --max-attempts 2", discards),
+        ("policy set p ^q$ --max-attempts 2 --yes", discards),
         ("queue update q --tenant-header a", "only to new jobs"),
         ("policy set p ^q$ --tenant-header a", "only to new jobs"),
     ] {
