@@ -1,6 +1,9 @@
 //! The standard verbs and the flags of lists behave alike for every noun.
 
+use std::{fs, os::unix::fs::PermissionsExt};
+
 use serde_json::json;
+use tanda_test_support::TempDir;
 
 use super::broker::Broker;
 
@@ -67,13 +70,47 @@ fn every_noun_is_created_listed_shown_updated_and_deleted() {
 fn a_key_is_absent_unless_its_virtual_host_has_one_of_its_name() {
     let broker = Broker::start();
     for flags in ["--vhost /", ""] {
-        let create = format!("key create worker --if-absent {flags}");
+        let dir = TempDir::new();
+        let file = dir.join("worker.key");
+        let create = format!(
+            "key create worker --if-absent {flags} --output {}",
+            file.display()
+        );
         let key = broker.json(&create);
         assert_eq!(broker.ok(&create), "");
         let id = key["key_id"].as_str().unwrap();
         broker.ok(&format!("key update {id} --grant consume:q"));
         assert!(broker.ok(&format!("key show {id}")).contains("consume:q"));
     }
+}
+
+#[test]
+fn a_repeated_creation_of_a_key_loses_no_secret() {
+    let (broker, dir) = (Broker::start(), TempDir::new());
+    let file = dir.join("worker.key");
+    let create = |name| format!("key create {name} --if-absent --output {}", file.display());
+    assert_eq!(broker.ok(&create("worker")), "");
+    let secret = fs::read_to_string(&file).unwrap();
+    assert!(secret.starts_with("tanda_"), "{secret}");
+    assert_eq!(
+        fs::metadata(&file).unwrap().permissions().mode() & 0o777,
+        0o600
+    );
+    broker.ok(&create("worker"));
+    assert!(broker.run(&create("other")).err.contains("is not empty"));
+    assert_eq!(fs::read_to_string(&file).unwrap(), secret);
+
+    fs::remove_file(&file).unwrap();
+    for line in [
+        &create("worker"),
+        "key create worker --if-absent",
+        "key create worker --if-absent --json",
+        "key create unsaved --output /dev/full",
+    ] {
+        let ran = broker.run(line);
+        assert_eq!((ran.code, &*ran.out), (1, ""), "{line}: {ran:?}");
+    }
+    assert_eq!(broker.json("key list").as_array().unwrap().len(), 1);
 }
 
 #[test]

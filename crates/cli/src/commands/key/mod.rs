@@ -1,6 +1,8 @@
 //! `tanda key`: manages API keys.
 
-use std::time::Duration;
+mod secret;
+
+use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -9,11 +11,12 @@ use tanda_api::{
     key::{ApiKey, CreateKey, CreatedKey},
 };
 
+use self::secret::SecretFile;
 use crate::{
     args::verb::{Create, Object},
     connect::{Target, decode, segment},
     failure::Failure,
-    output::{Listing, Selection, done},
+    output::{Listing, Selection, done, json_or_text},
     resources::grants::{self, Grants, KEYS_PATH, grants, parse_grants},
     text::{note, printable, timestamps},
 };
@@ -35,8 +38,8 @@ pub(crate) enum KeyCommand {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Only the secret is printed on standard output, so it can be redirected to a file:
-  tanda key create worker --grant consume:orders > worker.key
+Only the secret is printed on standard output. A script that may run again writes it to a file:
+  tanda key create worker --grant consume:orders --if-absent --output worker.key
 A key without grants can do nothing; `tanda key update` replaces a key's grants.
 With --vhost, the key is bound: its connections use that virtual host, and see no other.")]
 pub(crate) struct CreateArgs {
@@ -52,6 +55,9 @@ pub(crate) struct CreateArgs {
     /// Expire the key after this long
     #[arg(long, value_name = "DURATION", value_parser = tanda_text::parse_duration)]
     expires_in: Option<Duration>,
+    /// Write the secret to this new or empty file instead of printing it
+    #[arg(long, value_name = "FILE")]
+    output: Option<PathBuf>,
 }
 
 #[derive(Args, Debug)]
@@ -79,6 +85,7 @@ pub(crate) async fn run(command: KeyCommand, mut target: Target) -> Result<(), F
         KeyCommand::Create(Create { if_absent, args }) => {
             let name = &args.name;
             if if_absent && exists(&mut target, name).await? {
+                secret::check_kept(name, args.output.as_deref())?;
                 return Object::new("key", name).report_kept(target.json);
             }
             create(args, target).await
@@ -116,17 +123,31 @@ async fn create(args: CreateArgs, mut target: Target) -> Result<(), Failure> {
         grants: Field::Valid(granted.clone()),
         vhost: Field::Valid(vhost.clone()),
     };
-    let created: CreatedKey = decode(&target.http()?.ask(KEYS_PATH, &request).await?)?;
+    let api = target.http()?;
+    let file = args.output.as_deref().map(SecretFile::open).transpose()?;
+    let created: CreatedKey = decode(&api.ask(KEYS_PATH, &request).await?)?;
     let id = &created.key_id;
     let key = json!({
         "key_id": id,
         "name": args.name,
-        "key": created.key,
+        "key": file.is_none().then_some(&created.key),
         "expires_at_ms": expires_at_ms,
         "is_superadmin": args.superadmin,
     });
     let document = with_vhost(key, vhost.as_deref());
-    done(target.json, &document, &created.key)?;
+    let is_printed = file.is_none();
+    let saved = match file {
+        Some(file) => file.write(&created.key),
+        None => done(target.json, &document, &created.key),
+    };
+    if let Err(failure) = saved {
+        // Otherwise `--if-absent` would keep a key whose secret nobody has.
+        api.delete(&format!("{KEYS_PATH}/{}", segment(id))).await?;
+        return Err(Failure::Refused(format!("revoked the new key: {failure}")));
+    }
+    if !is_printed {
+        json_or_text(target.json, &document, |_| Ok(()))?;
+    }
     let may = if args.superadmin {
         "is a superadmin key".to_owned()
     } else if granted.is_empty() {
