@@ -162,3 +162,15 @@ def test_an_import_needs_confirmation_to_discard(
     assert clients.settings(name)["max-length"] is None
     clients.broker.tanda(*command, "--yes", status=len(refused))
     clients.wait_for_depth(name, 2)
+
+
+def test_the_question_of_a_deletion_counts_dead_letters(clients: Clients, name: str) -> None:
+    fill(clients, name, {})
+    clients.broker.tanda("queue", "update", name, "--max-length=7", "--overflow=drop-head")
+    clients.wait_for_depth(f"{name}.dlq", 3)
+    keyboard, terminal = os.openpty()
+    clients.callback(os.close, keyboard)
+    clients.callback(os.close, terminal)
+    os.write(keyboard, b"n\n")
+    question = clients.broker.tanda("queue", "delete", name, stdin=terminal, status=1)
+    assert f"with 7 jobs, and {name}.dlq with 3 jobs?" in question

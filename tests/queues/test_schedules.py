@@ -109,7 +109,7 @@ def test_the_command_line(clients: Clients, name: str) -> None:
     question = tanda("queue", "delete", name, "--vhost=/", status=1, stdin=terminal)
     os.close(keyboard)
     os.close(terminal)
-    assert "and 1 schedule, and its dead-letter queue?" in question
+    assert f"and 1 schedule, and {name}.dlq with 0 jobs?" in question
 
     tanda("schedule", "set", name, "wrong", status=2)
     tanda("schedule", "set", name, "wrong", "--every=1h", "--time-zone=UTC", status=2)

@@ -9,7 +9,6 @@ use crate::{
     failure::Failure,
     input::ConfirmArgs,
     output::{deleted, would},
-    resources::dead_letters::DEAD_LETTER_SUFFIX,
     text::counted,
 };
 
@@ -32,16 +31,19 @@ pub(super) async fn run(args: DeleteArgs, mut target: Target) -> Result<(), Fail
     if args.dry_run {
         return dry_run(&api, &details, target.json).await;
     }
-    let (vhost, contents) = (&details.vhost, contents(&details));
-    let has_partner = details.dead_letter_queue == Some(format!("{name}{DEAD_LETTER_SUFFIX}"));
-    let partner = if has_partner {
-        ", and its dead-letter queue"
-    } else {
-        ""
-    };
+    let vhost = &details.vhost;
+    let mut contents = contents(&details);
+    if args.confirm.is_interactive() {
+        contents += &match dead_letter_queue(&api, &details).await {
+            Ok(Some(it)) => describe_dead_letters(&it),
+            Ok(None) => String::new(),
+            // The permission to delete a queue does not include that to see its dead letters.
+            Err(_) => ", and its dead-letter queue with an unknown number of jobs".to_owned(),
+        };
+    }
     args.confirm.ask(
         &format!("delete queue {name:?}"),
-        &format!("Delete queue {name:?} of virtual host {vhost:?} with {contents}{partner}?"),
+        &format!("Delete queue {name:?} of virtual host {vhost:?} with {contents}?"),
     )?;
     let path = format!("/api/queues/{}/{}", segment(vhost), segment(&name));
     api.delete(&path).await?;
@@ -49,34 +51,37 @@ pub(super) async fn run(args: DeleteArgs, mut target: Target) -> Result<(), Fail
 }
 
 async fn dry_run(api: &HttpClient, details: &Details, is_json: bool) -> Result<(), Failure> {
-    let (name, vhost) = (details.name.as_str(), Some(details.vhost.as_str()));
+    let name = details.name.as_str();
     if let Some(parent) = &details.parent {
         return Err(Failure::Refused(format!(
             "cannot delete queue {name:?}: it is the dead-letter queue of {parent:?}, and is \
              deleted with that queue"
         )));
     }
+    let partner = dead_letter_queue(api, details).await?;
     let mut action = format!("delete queue {name} with {}", contents(details));
-    let mut dead_letters = 0;
-    if let Some(partner) = &details.dead_letter_queue {
-        let partner: Details = decode(&api.read(&queue_path(vhost, partner)).await?)?;
-        if partner.parent.as_deref() == Some(name) {
-            dead_letters = count(&partner);
-            action += &format!(
-                ", and {} with {}",
-                partner.name,
-                counted(dead_letters, "job")
-            );
-        }
-    }
+    action.extend(partner.as_ref().map(describe_dead_letters));
     let document = json!({
         "name": name,
         "deleted": false,
         "messages": count(details),
-        "dead_letters": dead_letters,
+        "dead_letters": partner.as_ref().map_or(0, count),
         "schedules": details.schedules,
     });
     would(is_json, document, &action)
+}
+
+/// The automatic dead-letter queue, which is deleted with `queue`.
+async fn dead_letter_queue(api: &HttpClient, queue: &Details) -> Result<Option<Details>, Failure> {
+    let Some(name) = &queue.dead_letter_queue else {
+        return Ok(None);
+    };
+    let found: Details = decode(&api.read(&queue_path(Some(&queue.vhost), name)).await?)?;
+    Ok((found.parent.as_ref() == Some(&queue.name)).then_some(found))
+}
+
+fn describe_dead_letters(queue: &Details) -> String {
+    format!(", and {} with {}", queue.name, counted(count(queue), "job"))
 }
 
 const fn count(queue: &Details) -> u64 {
