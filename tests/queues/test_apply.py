@@ -95,6 +95,21 @@ def test_every_kind_is_updated_without_showing_a_secret(it: Deployment) -> None:
     assert it.run(export).endswith("no changes\n")
 
 
+def test_only_an_explicit_pause_changes_the_state_of_a_schedule(it: Deployment) -> None:
+    for verb, field, is_paused in [
+        ("apply", {}, False),
+        ("apply", {"paused": True}, True),
+        ("apply", {}, True),
+        ("import", {"paused": False}, True),
+        ("apply", {"paused": False}, False),
+    ]:
+        schedule = {"queue": "q", "name": "s", "cron": "@yearly", **field}
+        file = {"queues": [job_queue("q")], "tanda_schedules": [schedule]}
+        it.run(file, verb=verb)
+        assert it.export()["tanda_schedules"][0]["paused"] == is_paused
+    it.run(file, "--dry-run")
+
+
 def test_one_invalid_entry_changes_nothing(it: Deployment) -> None:
     queues = [job_queue("q"), job_queue("stale"), {"name": "classic"}]
     it.apply({"queues": queues, "exchanges": [{"name": "x", "type": "topic"}]})

@@ -9,7 +9,6 @@ use tanda_model::{
     manage::{
         policy::{ListVhostMetadata, PolicyEntry, SetVhostMetadata},
         quotas::ChangeQuota,
-        schedules::SetSchedule,
     },
 };
 use tanda_runtime::client::ClientError;
@@ -25,7 +24,7 @@ use super::{
     refusal::{Outcome, Refusal},
     report::{Report, quote},
     routes::BrokenRoutes,
-    schedule::import_note,
+    schedule::{ScheduleEntry, import_note},
     storable::{Located, Storable},
     target::Target,
 };
@@ -335,11 +334,11 @@ impl<T: Target> Import<'_, T> {
 
     async fn schedules(
         &mut self,
-        items: Vec<Item<InVhost<SetSchedule>>>,
+        items: Vec<Item<InVhost<ScheduleEntry>>>,
     ) -> Result<(), ClientError> {
         for (Item { label, value }, outcome) in self.store(items).await? {
             if self.record("tanda_schedules", &label, outcome)
-                && let Some(warning) = value.1.spec.rule.downgrade_warning()
+                && let Some(warning) = value.1.request.spec.rule.downgrade_warning()
             {
                 self.report.skipped.add(&label, import_note(&warning));
             }

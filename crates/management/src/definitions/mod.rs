@@ -43,7 +43,6 @@ use tanda_model::{
     manage::{
         policy::{PolicyEntry, SetParameter, ThrottleOverride},
         quotas::ChangeQuota,
-        schedules::SetSchedule,
     },
 };
 use tanda_runtime::config::Config;
@@ -66,6 +65,7 @@ use self::{
     metadata::MetadataChange,
     policy::{import::Origin, reach::RabbitVersion, scope::Scope},
     queue::Queue,
+    schedule::ScheduleEntry,
 };
 
 /// The valid entries of a document, and what is known about the others.
@@ -80,8 +80,7 @@ pub(crate) struct Definitions {
     bindings: Vec<Item<InVhost<BindingSpec>>>,
     /// Policies and operator policies.
     policies: Vec<Item<InVhost<PolicyEntry>>>,
-    /// Their virtual host's ID is not known yet.
-    schedules: Vec<Item<InVhost<SetSchedule>>>,
+    schedules: Vec<Item<InVhost<ScheduleEntry>>>,
     overrides: Vec<Item<InVhost<ThrottleOverride>>>,
     global_parameters: Vec<Item<SetParameter>>,
     limits: Vec<Item<ChangeQuota>>,

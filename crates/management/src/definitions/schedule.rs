@@ -7,7 +7,7 @@ use serde_json::Value;
 use tanda_api::{message::Encoding, schedule as api};
 use tanda_model::{
     Millis, VhostId,
-    manage::schedules::{ScheduleReport, SetSchedule},
+    manage::schedules::{ScheduleAction, ScheduleReport, SetSchedule},
     schedule::{
         CATCH_UP_MS_DEFAULT, Calendar, FAIRNESS_HEADER, Rule, ScheduleSpec, ScheduledMessage,
     },
@@ -96,12 +96,23 @@ impl NewSchedule {
 }
 
 /// An entry of `tanda_schedules`.
-pub(super) fn read(entry: &mut Entry) -> Result<InVhost<SetSchedule>, Rejection> {
+#[derive(Clone, Debug)]
+pub(super) struct ScheduleEntry {
+    /// Its virtual host's ID is not known yet.
+    pub(super) request: SetSchedule,
+    /// The field `paused`, if the entry has it.
+    pub(super) paused: Option<bool>,
+    /// Pauses or resumes the existing schedule. Only `apply` sets this.
+    pub(super) action: Option<ScheduleAction>,
+}
+
+pub(super) fn read(entry: &mut Entry) -> Result<InVhost<ScheduleEntry>, Rejection> {
     let (vhost, queue, name) = (
         entry.text_or("vhost", "/")?,
         entry.text("queue")?,
         entry.text("name")?,
     );
+    let paused = entry.flag("paused")?;
     let new = NewSchedule::read(&name, entry)?;
     for warning in new.spec.rule.warnings() {
         entry.note(import_note(&warning));
@@ -111,9 +122,14 @@ pub(super) fn read(entry: &mut Entry) -> Result<InVhost<SetSchedule>, Rejection>
         queue,
         name,
         spec: new.spec,
-        starts_paused: new.starts_paused,
+        starts_paused: paused == Some(true),
     };
-    Ok((vhost, request))
+    let entry = ScheduleEntry {
+        request,
+        paused,
+        action: None,
+    };
+    Ok((vhost, entry))
 }
 
 /// A report lists notes with the skipped entries.

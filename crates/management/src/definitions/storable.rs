@@ -5,7 +5,7 @@ use tanda_model::{
     admin::admin_call,
     manage::{
         policy::{SetThrottleOverride, ThrottleOverride},
-        schedules::SetSchedule,
+        schedules::{OnSchedule, SetSchedule},
     },
 };
 use tanda_runtime::client::ClientError;
@@ -15,6 +15,7 @@ use super::{
     change::{Change, queue_subject},
     queue::import::QueueImport,
     refusal::{Outcome, Refusal},
+    schedule::ScheduleEntry,
 };
 use crate::admin::Admin;
 
@@ -99,15 +100,25 @@ impl Storable for ThrottleOverride {
     }
 }
 
-impl Storable for SetSchedule {
+impl Storable for ScheduleEntry {
     fn subject(&self) -> impl Ord {
-        (&self.queue, &self.name)
+        (&self.request.queue, &self.request.name)
     }
 
     async fn store(&self, to: &mut impl Admin, vhost: VhostId) -> Result<Outcome, ClientError> {
-        let request = Self {
+        let request = SetSchedule {
             vhost,
-            ..self.clone()
+            ..self.request.clone()
+        };
+        let stored = outcome(to.ask(request).await?);
+        let (Ok(()), Some(action)) = (&stored, self.action) else {
+            return Ok(stored);
+        };
+        let request = OnSchedule {
+            vhost,
+            queue: self.request.queue.clone(),
+            name: self.request.name.clone(),
+            action,
         };
         Ok(outcome(to.ask(request).await?))
     }

@@ -64,13 +64,13 @@ pub(crate) async fn run(command: ScheduleCommand, target: Target) -> Result<(), 
         ScheduleCommand::Set(args) => set::run(*args, target).await,
         ScheduleCommand::List(args) => list(args, target).await,
         ScheduleCommand::Show(it) => {
-            let response = it.call(target, Method::GET, "", None).await?;
+            let response = it.call(target, Method::GET, "").await?;
             json_or_text(is_json, &response, |out| {
                 describe::all(out, &decode(&response)?)
             })
         }
         ScheduleCommand::Run(it) => {
-            let response = it.call(target, Method::POST, "/run", None).await?;
+            let response = it.call(target, Method::POST, "/run").await?;
             let (ScheduleRun { id, duplicate }, queue) = (decode(&response)?, it.queue);
             let sentence = match duplicate {
                 true => format!("stored nothing, because {queue} has the duplicate {id}"),
@@ -81,7 +81,7 @@ pub(crate) async fn run(command: ScheduleCommand, target: Target) -> Result<(), 
         ScheduleCommand::Pause(it) => it.set_paused(target, "pause").await,
         ScheduleCommand::Resume(it) => it.set_paused(target, "resume").await,
         ScheduleCommand::Delete(it) => {
-            it.call(target, Method::DELETE, "", None).await?;
+            it.call(target, Method::DELETE, "").await?;
             deleted(is_json, "schedule", &it.name)
         }
     }
@@ -90,8 +90,7 @@ pub(crate) async fn run(command: ScheduleCommand, target: Target) -> Result<(), 
 impl Subject {
     async fn set_paused(self, target: Target, verb: &str) -> Result<(), Failure> {
         let (is_json, Self { queue, name }) = (target.json, &self);
-        self.call(target, Method::POST, &format!("/{verb}"), None)
-            .await?;
+        self.call(target, Method::POST, &format!("/{verb}")).await?;
         let document = json!({"name": name, "paused": verb == "pause"});
         done(
             is_json,
@@ -105,11 +104,14 @@ impl Subject {
         mut target: Target,
         method: Method,
         suffix: &str,
-        body: Option<&Value>,
     ) -> Result<Value, Failure> {
+        let path = self.path(&mut target) + suffix;
+        target.http()?.call(method, &path, None).await
+    }
+
+    fn path(&self, target: &mut Target) -> String {
         let queue = queue_path(target.take_vhost().as_deref(), &self.queue);
-        let path = format!("{queue}/schedules/{}{suffix}", segment(&self.name));
-        target.http()?.call(method, &path, body).await
+        format!("{queue}/schedules/{}", segment(&self.name))
     }
 }
 

@@ -3,7 +3,6 @@
 use std::{fs, path::PathBuf};
 
 use clap::{ArgGroup, Args};
-use hyper::Method;
 use serde_json::json;
 use tanda_api::{
     message::Encoding,
@@ -49,7 +48,7 @@ pub(crate) struct SetArgs {
     /// A header that gets a new UUID in each job
     #[arg(long, value_name = "NAME")]
     id_header: Option<String>,
-    /// Create the schedule paused; an existing one keeps its state
+    /// Pause the schedule; without this flag, an existing one keeps its state
     #[arg(long)]
     paused: bool,
     /// Use the contents of a file as the payload
@@ -75,7 +74,7 @@ pub(crate) struct SetArgs {
     ttl: Option<u64>,
 }
 
-pub(super) async fn run(args: SetArgs, target: Target) -> Result<(), Failure> {
+pub(super) async fn run(args: SetArgs, mut target: Target) -> Result<(), Failure> {
     let payload = match &args.file {
         Some(path) => {
             fs::read(path).map_err(|it| Failure::io(format!("read {}", path.display()), it))?
@@ -104,20 +103,19 @@ pub(super) async fn run(args: SetArgs, target: Target) -> Result<(), Failure> {
         },
     });
     let (is_json, Subject { queue, name }) = (target.json, &args.subject);
-    let response = args
-        .subject
-        .call(target, Method::PUT, "", Some(&spec))
-        .await?;
+    let path = args.subject.path(&mut target);
+    let api = target.http()?;
+    let mut response = api.put(&path, &spec).await?;
+    // The request's field applies only to a new schedule.
+    if args.paused && !decode::<Schedule>(&response)?.spec.paused {
+        api.post_empty(&format!("{path}/pause")).await?;
+        response = api.read(&path).await?;
+    }
     let schedule: Schedule = decode(&response)?;
     for warning in &schedule.warnings {
         note(format_args!("warning: {warning}"));
     }
     json_or_text(is_json, &response, |out| {
-        if args.paused && !schedule.spec.paused {
-            note(format_args!(
-                "the existing schedule is still active; use `tanda schedule pause`"
-            ));
-        }
         let rule = describe::rule(&schedule.spec);
         out.line(format_args!("set schedule {name} of {queue} to {rule}"))?;
         describe::next_times(out, &schedule)

@@ -7,7 +7,7 @@ use tanda_model::{
     ExchangeSpec,
     manage::{
         policy::{PolicyEntry, SetParameter, ThrottleOverride},
-        schedules::ScheduleReport,
+        schedules::{ScheduleAction, ScheduleReport},
     },
     schedule::Progress,
     settings::KeyTable,
@@ -166,23 +166,27 @@ impl CatalogComparison<'_> {
                 known.insert(Label::schedule(queue, &it.name).in_vhost(vhost), it);
             }
         }
-        // A deployment must not undo an operator's pause.
-        let fields = |it: &ScheduleReport| without("paused", json!(schedule::export(it)));
-        file.schedules.retain(|item| {
-            let (vhost, new) = &item.value;
+        let fields = |it: &ScheduleReport| json!(schedule::export(it));
+        file.schedules.retain_mut(|item| {
+            let (vhost, entry) = &mut item.value;
+            let new = &entry.request;
             let label = Label::schedule(&new.queue, &new.name);
-            let entry = label.in_vhost(vhost);
-            let current = known.get(&entry).copied();
-            if new.starts_paused && current.is_some_and(|it| !it.progress.is_paused) {
-                self.difference.report.warnings.push(format!(
-                    "{entry} stays active, because \"paused\" applies only to a new schedule; \
-                     run `tanda schedule pause`"
-                ));
-            }
+            let current = known.get(&label.in_vhost(vhost)).copied();
+            let was_paused = current.map(|it| it.progress.is_paused);
+            // An entry without the field must not undo an operator's pause.
+            let is_paused = entry.paused.or(was_paused).unwrap_or(false);
+            entry.action = match (was_paused, is_paused) {
+                (Some(false), true) => Some(ScheduleAction::Pause),
+                (Some(true), false) => Some(ScheduleAction::Resume),
+                _ => None,
+            };
             let wanted = ScheduleReport {
                 name: new.name.clone(),
                 spec: (*new.spec).clone(),
-                progress: Progress::default(),
+                progress: Progress {
+                    is_paused,
+                    ..Progress::default()
+                },
                 refusal: None,
             };
             self.difference.compare(

@@ -149,7 +149,7 @@ impl<'a> Selection<'a> {
             self.listed.insert(label);
             named.extend([Label::exchange(&it.source), destination]);
         }
-        for (_, it) in file.schedules.iter().map(|it| &it.value) {
+        for it in file.schedules.iter().map(|it| &it.value.1.request) {
             let label = Label::schedule(&it.queue, &it.name);
             if !it.starts_paused {
                 self.add_input(&Label::queue(&it.queue), &label);
@@ -170,7 +170,7 @@ impl<'a> Selection<'a> {
     }
 
     fn schedules(&mut self, file: &Definitions) {
-        let given = file.schedules.iter().map(|it| &it.value.1.name);
+        let given = file.schedules.iter().map(|it| &it.value.1.request.name);
         let given: BTreeSet<_> = given.collect_tree();
         for (queue, it) in self.snapshot.list(self.vhost(), |it| &it.schedules) {
             let label = Label::schedule(queue, &it.name);
