@@ -40,8 +40,26 @@ def test_an_updated_queue_has_the_settings_of_a_new_one(it: Deployment, kind: st
             assert old == new
 
 
+@pytest.mark.parametrize("verb", ["apply", "import"])
+def test_settings_without_a_type_create_a_job_queue(it: Deployment, verb: str) -> None:
+    own = {"settings": {"max-length": 5}}
+    earlier = {"product_name": "Tanda", "product_version": "0.1.6"}
+    it.run(earlier | {"queues": [{"name": "classic", **own}]}, verb=verb)
+    it.run({"queues": [{"name": "quorum", "type": "quorum", **own}]}, verb=verb)
+    entries = [{"name": name, **own} for name in ("classic", "quorum", "new")]
+    for _ in range(2):
+        it.run({"queues": [*entries, {"name": "plain"}]}, verb=verb)
+    it.broker.tanda("vhost", "create", "copy")
+    it.run(it.export("--vhost=/"), "--vhost=copy", verb=verb)
+    expected = {"classic": "classic", "quorum": "quorum", "new": "fila", "plain": "classic"}
+    for vhost in ("%2F", "copy"):
+        for name, kind in expected.items():
+            settings = it.broker.api("GET", f"vhosts/{vhost}/queues/{name}/settings")["settings"]
+            assert settings["queue-type"]["value"] == kind
+
+
 def test_an_automatic_dead_letter_queue_follows_its_entry(it: Deployment) -> None:
-    paired = {"name": "q", "settings": {"dead-letter-queue": True}}
+    paired = {"name": "q", "type": "classic", "settings": {"dead-letter-queue": True}}
     with Clients(it.broker) as clients:
         it.apply({"queues": [{**paired, "dead_letter_queue_settings": {"max-length": 5}}]})
         assert clients.settings("q.dlq")["max-length"] == 5
@@ -159,7 +177,8 @@ def test_discarding_messages_needs_confirmation(it: Deployment) -> None:
 def test_an_overflow_into_a_queue_that_changes_later_needs_confirmation(it: Deployment) -> None:
     def file(a: Json, b: Json) -> Json:
         settings = {"a": {"dead-letter-queue": "b", **a}, "b": b, "c": {}}
-        return {"queues": [{"name": name, "settings": own} for name, own in settings.items()]}
+        queues = [{"name": n, "type": "classic", "settings": own} for n, own in settings.items()]
+        return {"queues": queues}
 
     it.run(file({}, {"max-length": 1}))
     with Clients(it.broker) as clients:
@@ -205,7 +224,7 @@ def test_removing_a_header_of_the_sdks_gets_a_warning(it: Deployment) -> None:
 @pytest.mark.parametrize("verb", ["apply", "import"])
 def test_a_queue_that_drops_failed_jobs_gets_a_warning(it: Deployment, verb: str) -> None:
     def classic(name: str, settings: Json) -> Json:
-        return {"name": name, "settings": {"max-attempts": 2, **settings}}
+        return {"name": name, "type": "classic", "settings": {"max-attempts": 2, **settings}}
 
     dropping = [
         classic("a", {}),

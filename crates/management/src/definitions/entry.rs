@@ -47,6 +47,10 @@ impl Entry {
         self.fields.get(key)?.as_str()
     }
 
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.fields.get(key).is_some_and(|value| !value.is_null())
+    }
+
     /// `null` counts as absent.
     pub(crate) fn take(&mut self, key: &str) -> Option<Value> {
         self.fields.remove(key).filter(|value| !value.is_null())

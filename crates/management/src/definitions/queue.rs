@@ -7,7 +7,7 @@ pub(super) mod import;
 
 use tanda_model::{
     DeclareQueue,
-    settings::{Changes, ImportedSettings, Setting, SettingValue},
+    settings::{Changes, ImportedSettings, QueueType, Setting, SettingValue},
 };
 
 use super::{
@@ -23,6 +23,9 @@ pub(super) struct Queue {
     pub(super) name: String,
     creation: Creation,
     settings: ImportedSettings,
+    /// The entry has `settings` and names no type. It describes a `fila` queue, unless the queue
+    /// exists with another type. A temporary queue cannot have that type's dead-letter queue.
+    pub(super) is_type_open: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -35,6 +38,7 @@ enum Creation {
 
 impl Queue {
     pub(super) fn read(name: String, entry: &mut Entry) -> Result<Self, String> {
+        let has_settings = entry.has("settings");
         let settings = changes(entry, "settings")?;
         let mut args = entry.object("arguments")?;
         json::use_released_names(&mut args, "x-")?;
@@ -71,6 +75,9 @@ impl Queue {
             dead_letters: changes(entry, "dead_letter_queue_settings")?,
         };
         Ok(Self {
+            is_type_open: has_settings
+                && !args.contains_key(TYPE_ARGUMENT)
+                && matches!(&creation, Creation::Declared(it) if it.durable && !it.auto_delete),
             name,
             creation,
             settings,
@@ -83,6 +90,18 @@ impl Queue {
 
     pub(super) const fn has_settings(&self) -> bool {
         !self.settings.is_empty()
+    }
+
+    /// Gives an entry with an open type that of the `existing` queue, or else `fila`.
+    pub(super) fn choose_type(&mut self, existing: Option<QueueType>) {
+        if std::mem::take(&mut self.is_type_open)
+            && let Creation::Declared(it) = &mut self.creation
+        {
+            let name = existing.unwrap_or(QueueType::Fila).name();
+            let argument = Object::from_iter([(TYPE_ARGUMENT.to_owned(), name.into())]);
+            let argument = arguments::encode(&argument).unwrap_or_default();
+            it.args = [&*it.args, &*argument].concat().into();
+        }
     }
 
     /// Copies `dead-letter-queue: true` to the arguments, because only a declaration can create

@@ -104,6 +104,11 @@ pub(crate) fn read_with(
         overrides: reader.list(super::overrides::LIST, super::overrides::read)?,
         ..Definitions::default()
     };
+    if omits_classic_type(&reader.header) {
+        for queue in &mut definitions.queues {
+            queue.value.1.is_type_open = false;
+        }
+    }
     definitions.origin.rabbit = RabbitVersion::of(&reader.header);
     definitions.origin.is_unnamed = definitions.origin.rabbit.is_none()
         && reader.header.get("product_name").is_none_or(Value::is_null);
@@ -128,6 +133,12 @@ pub(crate) fn read_with(
         report: reader.report,
         ..definitions
     })
+}
+
+/// Whether this is an export of 0.1, in which a classic queue can have `settings` and no type.
+fn omits_classic_type(header: &Object) -> bool {
+    let text = |key| header.get(key).and_then(Value::as_str).unwrap_or_default();
+    text("product_name") == "Tanda" && text("product_version").starts_with("0.1.")
 }
 
 struct Reader<'a> {

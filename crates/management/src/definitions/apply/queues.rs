@@ -83,6 +83,7 @@ impl QueueComparison<'_> {
         if queue.is_automatic() || current.as_ref().is_some_and(|it| it.is_dead_letter_queue) {
             return Err(AUTOMATIC.to_owned());
         }
+        queue.choose_type(current.as_ref().map(|it| it.queue_type));
         queue.declare_dead_letter_queue();
         let mut wanted = dry_run::finish(self.create(queue, metadata)).map_err(unanswered)??;
         let label = Label::queue(&queue.name);

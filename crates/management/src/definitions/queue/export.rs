@@ -108,6 +108,10 @@ impl QueueExport<'_> {
         if is_fila && let Some(it) = args.remove(TYPE_ARGUMENT) {
             settings.insert(Setting::QueueType.name().to_owned(), it);
         }
+        // With `settings` and no type, the entry would create a `fila` queue.
+        if !is_fila && !settings.is_empty() {
+            args.insert(TYPE_ARGUMENT.to_owned(), own.queue_type.name().into());
+        }
         Queue {
             arguments: args.into(),
             settings,

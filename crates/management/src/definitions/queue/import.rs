@@ -1,5 +1,7 @@
 //! Creates the queue of an entry, or compares the entry with the existing queue.
 
+use std::borrow::Cow;
+
 use tanda_model::{
     CreateQueueError, DeclareQueue, QueueSpec, VhostId,
     admin::admin_call,
@@ -27,6 +29,20 @@ pub(in crate::definitions) struct QueueImport<'a, T> {
 
 impl<T: Admin> QueueImport<'_, T> {
     pub(in crate::definitions) async fn run(mut self) -> Result<Outcome, ClientError> {
+        let mut queue = Cow::Borrowed(self.queue);
+        if queue.is_type_open {
+            let existing = self.definition(&queue.name).await?;
+            queue.to_mut().choose_type(existing.map(|it| it.queue_type));
+        }
+        let typed = QueueImport {
+            target: self.target,
+            vhost: self.vhost,
+            queue: &queue,
+        };
+        typed.store().await
+    }
+
+    async fn store(mut self) -> Result<Outcome, ClientError> {
         let Queue { name, settings, .. } = self.queue;
         if settings.is_empty() {
             return self.create().await;
