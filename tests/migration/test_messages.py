@@ -14,7 +14,7 @@ import pytest
 
 from bulk import BODY, BulkClient
 from migration import QUORUM, Migration, numbered
-from servers import RABBITMQ, TIMEOUT_S, Tanda, until
+from servers import RABBITMQ, TIMEOUT_S, Server, Tanda, until
 
 HEADERS = {"z": [1, {"a": None}], "bytes": b"\xff", "price": Decimal("1.5"), "x-fairness-key": 7}
 PROPERTIES = pika.BasicProperties(
@@ -254,3 +254,30 @@ def test_delayed_messages_are_counted_and_keep_a_migration_from_finishing(
             assert any("press Ctrl-C" in line for line in command.stderr)
             command.send_signal(signal.SIGINT)
             assert "the source has 4 left" in command.communicate(timeout=TIMEOUT_S)[0]
+
+
+@pytest.mark.skipif(bool(RABBITMQ), reason="RabbitMQ has no tenants")
+def test_a_job_keeps_its_tenant_and_weight_or_its_queue_stays(migration: Migration) -> None:
+    source, target, vhost = migration.source, migration.target, migration.vhost
+
+    def jobs(server: Server, queue: str) -> list[tuple[str, int]]:
+        page = server.api("GET", f"tanda/vhosts/{vhost}/queues/{queue}/messages")
+        return [(it["fairness_key"], it["weight"]) for it in page["messages"]]
+
+    for queue in ("headers", "tenant", "weight"):
+        migration.fill(queue, [b"first"], arguments={"x-tenant-header": "account"})
+    with source.channel(vhost) as channel:
+        channel.confirm_delivery()
+        for headers in ({"account": 7}, {"x-fairness-key": "acme", "x-weight": 3}):
+            channel.basic_publish("", "headers", b"", pika.BasicProperties(headers=headers))
+        channel.basic_publish("", "tenant", b"", pika.BasicProperties(headers={"account": "acme"}))
+    # The job keeps the tenant that the queue has read from the former header.
+    source.api("PATCH", f"tanda/vhosts/{vhost}/queues/tenant/settings", {"tenant-header": "other"})
+    schedule = f"tanda/vhosts/{vhost}/queues/weight/schedules/s"
+    source.api("PUT", schedule, {"cron": "@yearly", "message": {"tenant": "acme", "weight": 3}})
+    source.api("POST", f"{schedule}/run")
+
+    assert migration.finish(code=1).count("would lose its tenant") == 2
+    assert jobs(target, "headers") == [("", 1), ("7", 1), ("acme", 3)]
+    for queue in ("tenant", "weight"):
+        assert (len(jobs(source, queue)), jobs(target, queue)) == (2, [])

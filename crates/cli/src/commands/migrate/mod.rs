@@ -22,6 +22,7 @@ mod sink;
 mod source;
 mod status;
 mod summary;
+mod tenants;
 mod transfer;
 
 use std::{

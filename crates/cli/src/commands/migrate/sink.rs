@@ -14,6 +14,7 @@ use super::{
     batch::Batch,
     error::Error,
     retry::Retries,
+    tenants::{TenantCheck, TenantSettings},
 };
 use crate::connect::queue_path;
 
@@ -34,9 +35,18 @@ pub(super) struct Sink<'a> {
     pub(super) moved: &'a Cell<u64>,
     /// When Tanda first refused a message of this pass.
     pub(super) full_since: Cell<Option<Instant>>,
+    /// `None` if the source is RabbitMQ.
+    pub(super) tenants: Option<TenantCheck<'a>>,
 }
 
 impl Sink<'_> {
+    pub(super) async fn tenant_settings(&self) -> Result<TenantSettings, Error> {
+        let queue = queue_path(Some(&self.queue.vhost), &self.queue.name);
+        let path = format!("{queue}/settings");
+        let settings = self.retries.run(|| self.tanda.read(&path)).await;
+        Ok(TenantSettings::of(&settings.map_err(explain)?))
+    }
+
     /// Asks whether the queue has room for this size.
     async fn check(&self, size: MessageSize) -> Result<Imported, Error> {
         let MessageSize {
@@ -94,6 +104,10 @@ impl Sink<'_> {
     /// Keeps the batch while Tanda is unavailable, because a requeue would count against the
     /// source's delivery limit.
     pub(super) async fn store(&self, mut batch: Batch) -> Result<(), Error> {
+        // The batch may have jobs that were sent after the pass began.
+        if let Some(tenants) = &self.tenants {
+            tenants.run().await?;
+        }
         let (path, mut attempts, mut progress_at) = (self.path(), 1, Instant::now());
         loop {
             let answer = self

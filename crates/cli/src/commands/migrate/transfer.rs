@@ -1,7 +1,7 @@
 //! One turn of one queue: moves the messages that are ready, and recovers from failures.
 
 use std::{
-    cell::{Cell, OnceCell},
+    cell::{Cell, OnceCell, RefCell},
     rc::Rc,
     time::{Duration, Instant},
 };
@@ -19,6 +19,7 @@ use super::{
     seen::SeenProperties,
     sink::Sink,
     source::{Source, connection::Counts},
+    tenants::TenantCheck,
 };
 use crate::text::note;
 
@@ -64,6 +65,8 @@ pub(super) struct QueueProgress {
     pub(super) has_requests: Cell<bool>,
     pub(super) error: OnceCell<String>,
     failures: Cell<u32>,
+    /// See [`TenantCheck::cursor`].
+    checked_until: RefCell<Option<String>>,
     /// The most messages of the next pass: 1 after a refusal or a failure, and then doubling.
     pass_max: Cell<Option<u64>>,
 }
@@ -137,6 +140,8 @@ impl Transfer {
             let before = progress.moved.get();
             if ready == 0 {
                 context.refusals.forget(&self.queue.id).await;
+                // The cursor would be wrong for a new queue of this name.
+                progress.checked_until.take();
             }
             let is_done = ready == 0 || before >= *goal.get_or_insert(before + ready);
             if is_done || progress.is_waiting.get() {
@@ -197,20 +202,12 @@ impl Transfer {
     ) -> Result<(), Error> {
         let Context {
             source,
-            tanda,
             retries,
             refusals,
             ..
         } = &*self.context;
         let (queue, progress) = (&self.queue.id, &*self.progress);
-        let sink = Sink {
-            tanda,
-            retries,
-            queue,
-            has_consumers: self.has_target_consumers,
-            moved: &progress.moved,
-            full_since: Cell::new(None),
-        };
+        let sink = self.sink().await?;
         let known = refusals.next_size(queue, ready)?;
         let target = match sink.wait_for_room(known.unwrap_or_default()).await {
             Err(Error::Refused(..)) if retries.is_stopping() => return Ok(()),
@@ -263,6 +260,32 @@ impl Transfer {
             true => format!("{text}. Remove the cause, and pass --retry"),
             false => text,
         }))
+    }
+
+    /// Fails if a job of the queue would lose its tenant or weight.
+    async fn sink(&self) -> Result<Sink<'_>, Error> {
+        let (context, queue) = (&*self.context, &self.queue.id);
+        let mut sink = Sink {
+            tanda: &context.tanda,
+            retries: &context.retries,
+            queue,
+            has_consumers: self.has_target_consumers,
+            moved: &self.progress.moved,
+            full_since: Cell::new(None),
+            tenants: None,
+        };
+        if !context.source.is_rabbitmq() {
+            let tenants = TenantCheck {
+                source: &context.source.api,
+                retries: &context.retries,
+                queue,
+                cursor: &self.progress.checked_until,
+                target: sink.tenant_settings().await?,
+            };
+            tenants.run().await?;
+            sink.tenants = Some(tenants);
+        }
+        Ok(sink)
     }
 
     fn on_moved(&self, seen: &SeenProperties) {

@@ -96,17 +96,14 @@ impl Survey<'_> {
         self.check_patterns().await?;
         self.apply(&MOVE_RULES);
         if !self.source.is_rabbitmq() {
-            self.report.differs.push(
-                "a message of another protocol becomes an AMQP message, and keeps its fairness key \
-                 and weight only if they are headers"
-                    .to_owned().into(),
-            );
-            self.report.cannot_move.push(
+            let text = "a message of another protocol becomes an AMQP message";
+            self.report.differs.push(text.to_owned().into());
+            let texts = [
                 "API keys, key-value data, the runtime configuration, and delayed messages until \
-                 they are due"
-                    .to_owned()
-                    .into(),
-            );
+                 they are due",
+                "any queue with a job whose tenant or weight is not in a header",
+            ];
+            (self.report.cannot_move).extend(texts.map(|it| Finding::from(it.to_owned())));
             return Ok(());
         }
         let version = Version::parse(text(&self.source.overview, "rabbitmq_version"));
