@@ -103,6 +103,19 @@ test("adding a virtual host does not change one of that name", async () => {
   assert.equal((await broker.api("GET", "/api/vhosts/shop")).default_queue_type, "quorum");
 });
 
+test("a user does not get a misspelled tag", async () => {
+  await ui.go("users");
+  await ui.button("Add user").click();
+  for (const [tags, advice] of Object.entries({
+    "team, Administrator": 'Use "administrator"',
+    "monitoring management": "Separate tags with commas",
+  })) {
+    await ui.fill({ Name: "anna", Tags: tags });
+    await ui.button("Save").click();
+    await dialog.getByText(advice).waitFor();
+  }
+});
+
 test("granting access does not widen existing permissions", async () => {
   await broker.api("PUT", "/api/users/app", { password: "secret", tags: "" });
   await broker.api("PUT", "/api/permissions/%2F/app", { configure: "", write: "", read: "^a$" });

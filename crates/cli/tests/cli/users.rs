@@ -419,14 +419,26 @@ fn amqp_logins_are_counted() {
 }
 
 #[test]
-fn well_known_tags_are_stored_in_lower_case() {
+fn a_misspelled_tag_is_refused() {
     let broker = Broker::start();
-    broker.ok("user create anna --no-password --tag Administrator,Team");
-    let tags = || broker.json("user list")[0]["tags"].clone();
-    assert!(tags().as_array().unwrap().contains(&json!("administrator")));
-    assert!(tags().as_array().unwrap().contains(&json!("Team")));
-    broker.ok("user set-tags anna MONITORING");
-    assert_eq!(tags(), json!(["monitoring"]));
+    broker.ok("user create anna --no-password --tag administrator,Team");
+    for line in [
+        "user create ben --no-password --tag",
+        "user update anna --tag",
+        "user set-tags anna",
+    ] {
+        for (tag, advice) in [
+            ("Team,MONITORING", r#"use "monitoring""#),
+            ("monitoring management", "with commas"),
+        ] {
+            let mut command = broker.command(line);
+            command.arg(tag);
+            let ran = run(command, b"");
+            assert!(ran.code == 2 && ran.err.contains(advice), "{line}: {ran:?}");
+        }
+    }
+    let tags = &broker.json("user show anna")["tags"];
+    assert_eq!(*tags, json!(["administrator", "Team"]));
 }
 
 #[test]

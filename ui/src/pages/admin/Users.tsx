@@ -11,6 +11,8 @@ import { Badge, Link } from "../../components/values";
 import { navigate } from "../../state/route";
 import { ConnectionLosses } from "../ConnectionLosses";
 
+const KNOWN_TAGS = ["administrator", "monitoring", "management", "policymaker", "impersonator"];
+
 export function Users() {
   return (
     <Page title="Users" actions={<EditUser />}>
@@ -52,7 +54,9 @@ export function EditUser({ user }: { user?: UserInfo }) {
       if (existing.some((it) => it.name === name))
         throw new Error(`The user ${name} already exists.`);
     }
-    const body = { tags: values.list("tags"), password: values.text("password") || undefined };
+    const tags = values.list("tags");
+    tags.forEach(checkTag);
+    const body = { tags, password: values.text("password") || undefined };
     await send("put", "/api/users/{name}", { name }, { body });
     navigate("users", name);
     return "The user was saved.";
@@ -87,4 +91,12 @@ export function EditUser({ user }: { user?: UserInfo }) {
       />
     </Action>
   );
+}
+
+/** Refuses a misspelled tag, which the broker would store although it grants nothing. */
+function checkTag(tag: string) {
+  const lower = tag.toLowerCase();
+  if (lower !== tag && KNOWN_TAGS.includes(lower))
+    throw new Error(`The tag "${tag}" would grant nothing. Use "${lower}".`);
+  if (/\s/.test(tag)) throw new Error(`The tag "${tag}" has a space. Separate tags with commas.`);
 }

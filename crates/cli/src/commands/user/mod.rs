@@ -113,12 +113,25 @@ fn path(name: &str) -> String {
     format!("/api/users/{}", segment(name))
 }
 
-fn split_tags(arguments: &[String]) -> Vec<String> {
+/// Refuses a misspelled tag, which the broker would store although it grants nothing.
+fn parse_tags(arguments: &[String]) -> Result<Vec<String>, Failure> {
     let lists = arguments.iter().map(String::as_str);
-    let tags = lists.flat_map(tanda_text::split_list);
-    tags.map(tanda_runtime::config::normalize_tag)
-        .map(str::to_owned)
-        .collect()
+    let parse = |tag: &str| {
+        let known = tanda_runtime::config::normalize_tag(tag);
+        if known != tag {
+            return Err(format!(
+                "the tag {tag:?} would grant nothing; use {known:?}"
+            ));
+        }
+        if tag.contains(char::is_whitespace) {
+            return Err(format!(
+                "the tag {tag:?} has a space; separate tags with commas"
+            ));
+        }
+        Ok(tag.to_owned())
+    };
+    let tags: Result<_, _> = lists.flat_map(tanda_text::split_list).map(parse).collect();
+    tags.map_err(Failure::Usage)
 }
 
 fn with_tags(tags: &[String]) -> PutUser {
@@ -130,7 +143,7 @@ fn with_tags(tags: &[String]) -> PutUser {
 
 async fn create(verb: Verb, args: UserArgs, target: Target) -> Result<(), Failure> {
     let api = target.http()?;
-    let (name, tags) = (args.name, split_tags(&args.tags));
+    let (name, tags) = (args.name, parse_tags(&args.tags)?);
     // Otherwise a typo could change another user's password.
     let object = Object::new("user", &name);
     if !verb
@@ -196,7 +209,7 @@ fn listing(users: Vec<Value>) -> Result<Listing, Failure> {
 async fn update(args: UserArgs, target: Target) -> Result<(), Failure> {
     let mut user = match args.tags.as_slice() {
         [] => PutUser::default(),
-        tags => with_tags(&split_tags(tags)),
+        tags => with_tags(&parse_tags(tags)?),
     };
     if args.no_password {
         user.password_hash = Field::Valid(String::new());
@@ -238,7 +251,7 @@ async fn set_password(args: SetPasswordArgs, target: Target) -> Result<(), Failu
 
 async fn set_tags(args: SetTagsArgs, target: Target) -> Result<(), Failure> {
     let api = target.http()?;
-    let (name, tags) = (args.name, split_tags(&args.tags));
+    let (name, tags) = (args.name, parse_tags(&args.tags)?);
     api.read(&path(&name)).await?;
     api.put(&path(&name), &with_tags(&tags)).await?;
     let shown = if tags.is_empty() {
