@@ -267,8 +267,8 @@ def test_definitions_replace_the_default_user(start: Start, tmp_path: Path) -> N
     with closing(running(start(empty | volume, TANDA_LOAD_DEFINITIONS="/d.json", **ADMIN))) as own:
         assert "WARN" not in own.log()
     stored = running(start(empty | volume, TANDA_LOG_LEVEL="error", **ADMIN, **arguments))
-    assert stored.client("app:s3cret", COUNT) == "0"
-    assert "`tanda user delete app`" in stored.log()
+    assert "ACCESS_REFUSED" in stored.client("app:s3cret", COUNT)
+    assert "removed the password of the default user" in stored.log()
 
 
 def test_mounted_files_apply_below_the_variables(start: Start, tmp_path: Path) -> None:

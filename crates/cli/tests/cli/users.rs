@@ -2,8 +2,8 @@
 
 use std::{fs, path::Path};
 
-use serde_json::json;
-use tanda_test_support::{amqp::AmqpPeer, http, temp_path, wait_until};
+use serde_json::{Value, json};
+use tanda_test_support::{TempDir, amqp::AmqpPeer, http, temp_path, wait_until};
 
 use crate::cli::broker::{Broker, run};
 
@@ -152,7 +152,7 @@ fn with_auth_enabled_users_and_keys_log_in_but_guest_does_not() {
     let refused = worker.declare("jobs2").unwrap_err();
     assert!(refused.contains("refused for user"), "{refused}");
     let keys = as_root("key list --json");
-    let keys: serde_json::Value = serde_json::from_str(&keys).unwrap();
+    let keys: Value = serde_json::from_str(&keys).unwrap();
     let worker_key = keys.as_array().unwrap().last().unwrap();
     let id = worker_key.get("key_id").unwrap().as_str().unwrap();
     as_root(&format!("key revoke {id}"));
@@ -442,6 +442,35 @@ fn a_misspelled_tag_is_refused() {
 }
 
 #[test]
+fn a_stored_default_user_logs_in_only_if_the_definitions_have_it() {
+    let dir = TempDir::new();
+    let (conf, file) = (dir.join("rabbitmq.conf"), dir.join("definitions.json"));
+    let options = [
+        "--auth-enabled=true",
+        "--rabbitmq-conf",
+        conf.to_str().unwrap(),
+    ];
+    let user = "default_user = app\ndefault_pass = pw\n";
+    fs::write(&conf, user).unwrap();
+    let mut broker = Broker::start_with(temp_path(), &options);
+    open(&broker, "app", "pw").unwrap();
+
+    fs::write(
+        &conf,
+        format!("{user}load_definitions = {}", file.display()),
+    )
+    .unwrap();
+    fs::write(&file, "{}").unwrap();
+    broker = broker.stop_and_start(&options);
+    refusal(&broker, "app", "pw");
+
+    // The user has kept its permissions.
+    fs::write(&file, r#"{"users": [{"name": "app", "password": "pw"}]}"#).unwrap();
+    broker = broker.stop_and_start(&options);
+    open(&broker, "app", "pw").unwrap();
+}
+
+#[test]
 fn a_flag_is_not_taken_for_a_password() {
     let broker = Broker::start();
     let ran = broker.run("user create anna --password --s3cret");
@@ -454,7 +483,7 @@ fn a_flag_is_not_taken_for_a_password() {
 #[test]
 fn definitions_create_a_user_without_a_password_or_remove_its_password() {
     let file = temp_path().with_extension("json");
-    let write = |mut user: serde_json::Value| {
+    let write = |mut user: Value| {
         user["name"] = json!("anna");
         let grant = json!({"user": "anna", "vhost": "/", "configure": "", "write": "", "read": ""});
         let document = json!({"users": [user], "permissions": [grant]});

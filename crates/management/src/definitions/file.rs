@@ -2,9 +2,10 @@
 
 use std::{fs, path::Path};
 
+use tanda_model::{NewUser, PasswordChange, admin::admin_call};
 use tanda_runtime::{config::Config, logging::STARTUP_TARGET};
 
-use super::{Broker, Definitions, dry_run::DryRun, load, read, target::unanswered};
+use super::{Broker, Definitions, Refusal, dry_run::DryRun, load, read, target::unanswered};
 
 /// What startup would report about the definitions file.
 #[derive(Debug, Default)]
@@ -59,7 +60,7 @@ pub fn check_definitions(config: &Config) -> Result<DefinitionsCheck, String> {
 pub async fn load_file(path: &Path, config: &Config, broker: Broker<'_>) -> Result<(), String> {
     // No client is served yet, so blocking on the disk delays no client.
     let definitions = read_file(path)?.for_broker(config);
-    warn_of_first_user(&definitions, config, broker);
+    let replaced = replaced_user(&definitions, config);
     let report = load(definitions, broker).await.map_err(unanswered)?;
     for skipped in report.skipped.lines() {
         tracing::warn!("load_definitions: skipped: {skipped}");
@@ -72,34 +73,27 @@ pub async fn load_file(path: &Path, config: &Config, broker: Broker<'_>) -> Resu
         let (stale, refused) = (stale.join("; "), refused.join("; "));
         return Err(format!("{stale}; correct the refused entries: {refused}"));
     }
+    if let Some(name) = replaced {
+        disable_user(name, broker).await?;
+    }
     let (skipped, refused) = (report.skipped.count(), report.refused.count());
     tracing::info!(file = %path.display(), skipped, refused, "loaded the definitions");
     Ok(())
 }
 
-/// Warns if the definitions should have replaced the first user, but leave that user or nobody.
-fn warn_of_first_user(definitions: &Definitions, config: &Config, broker: Broker<'_>) {
-    let Some(first) = config.default_user.as_ref().filter(|it| it.is_skipped) else {
-        return;
-    };
-    let name = &first.name;
+/// The default user, if the definitions take its place and neither they nor `[[users]]` have it.
+fn replaced_user<'a>(definitions: &Definitions, config: &'a Config) -> Option<&'a str> {
+    let first = config.default_user.as_ref().filter(|it| it.is_skipped)?;
+    let defined = definitions.users.iter().map(|it| &it.value.new.name);
+    let mut names = defined.chain(config.users.iter().map(|it| &it.name));
+    names.all(|it| *it != first.name).then_some(&first.name)
+}
+
+/// Removes the password of a default user that an earlier start has created, and RabbitMQ would
+/// not have. Its permissions stay, for an operator who wants it back.
+async fn disable_user(name: &str, broker: Broker<'_>) -> Result<(), String> {
     let stored = broker.authenticator.newest().users;
-    let is_defined = definitions
-        .users
-        .iter()
-        .any(|it| it.value.new.name == *name)
-        || config.users.iter().any(|it| it.name == *name);
-    if !is_defined && stored.find(name).is_some() {
-        let is_word = name
-            .chars()
-            .all(|it| it.is_alphanumeric() || "_-.@".contains(it));
-        tracing::warn!(
-            target: STARTUP_TARGET,
-            "the default user {name:?} is stored, although the definitions lack it, and RabbitMQ \
-             would not have created it; add it to them, or run `tanda user delete {}`",
-            if is_word { name.clone() } else { format!("{name:?}") }
-        );
-    } else if stored.is_empty() && definitions.users.is_empty() {
+    if stored.is_empty() {
         tracing::warn!(
             target: STARTUP_TARGET,
             "no user exists, because the definitions have none and replace the default user, as \
@@ -107,6 +101,27 @@ fn warn_of_first_user(definitions: &Definitions, config: &Config, broker: Broker
              TANDA_LOAD_DEFINITIONS"
         );
     }
+    if stored.find(name).is_none_or(|it| it.password.is_none()) {
+        return Ok(());
+    }
+    let new = NewUser {
+        name: name.to_owned(),
+        password: PasswordChange::Remove,
+        tags: None,
+    };
+    let reply = broker.client.ask(admin_call::PutUser { new }).await;
+    if let Err(error) = reply.map_err(unanswered)? {
+        let (Refusal::Missing(reason) | Refusal::Invalid(reason)) = error.into();
+        return Err(format!(
+            "cannot disable the default user {name:?}: {reason}"
+        ));
+    }
+    tracing::warn!(
+        target: STARTUP_TARGET,
+        "removed the password of the default user {name:?}, because the definitions replace that \
+         user, as in RabbitMQ; add it to them if it must log in"
+    );
+    Ok(())
 }
 
 fn read_file(path: &Path) -> Result<Definitions, String> {
