@@ -102,14 +102,15 @@ def test_the_command_line(clients: Clients, name: str) -> None:
     clients.expect(name, "hi\x1b")
     tanda("schedule", "resume", name, "new-year")
     assert "active" in tanda("schedule", "list", name)
-    assert "still active" in tanda("schedule", "set", name, "new-year", *times, "--paused")
+    tanda("schedule", "set", name, "new-year", *times, "--paused")
+    assert "paused" in tanda("schedule", "list", name)
     assert "\nschedules             1\n" in tanda("queue", "show", name, "--vhost=/")
     keyboard, terminal = os.openpty()
     os.write(keyboard, b"n\n")
     question = tanda("queue", "delete", name, "--vhost=/", status=1, stdin=terminal)
     os.close(keyboard)
     os.close(terminal)
-    assert "and 1 schedule, and its dead-letter queue?" in question
+    assert f"and 1 schedule, and {name}.dlq with 0 jobs?" in question
 
     tanda("schedule", "set", name, "wrong", status=2)
     tanda("schedule", "set", name, "wrong", "--every=1h", "--time-zone=UTC", status=2)

@@ -2,8 +2,8 @@
 
 use std::{fs, path::Path};
 
-use serde_json::json;
-use tanda_test_support::{amqp::AmqpPeer, http, temp_path, wait_until};
+use serde_json::{Value, json};
+use tanda_test_support::{TempDir, amqp::AmqpPeer, http, temp_path, wait_until};
 
 use crate::cli::broker::{Broker, run};
 
@@ -152,7 +152,7 @@ fn with_auth_enabled_users_and_keys_log_in_but_guest_does_not() {
     let refused = worker.declare("jobs2").unwrap_err();
     assert!(refused.contains("refused for user"), "{refused}");
     let keys = as_root("key list --json");
-    let keys: serde_json::Value = serde_json::from_str(&keys).unwrap();
+    let keys: Value = serde_json::from_str(&keys).unwrap();
     let worker_key = keys.as_array().unwrap().last().unwrap();
     let id = worker_key.get("key_id").unwrap().as_str().unwrap();
     as_root(&format!("key revoke {id}"));
@@ -419,14 +419,55 @@ fn amqp_logins_are_counted() {
 }
 
 #[test]
-fn well_known_tags_are_stored_in_lower_case() {
+fn a_misspelled_tag_is_refused() {
     let broker = Broker::start();
-    broker.ok("user create anna --no-password --tag Administrator,Team");
-    let tags = || broker.json("user list")[0]["tags"].clone();
-    assert!(tags().as_array().unwrap().contains(&json!("administrator")));
-    assert!(tags().as_array().unwrap().contains(&json!("Team")));
-    broker.ok("user set-tags anna MONITORING");
-    assert_eq!(tags(), json!(["monitoring"]));
+    broker.ok("user create anna --no-password --tag administrator,Team");
+    for line in [
+        "user create ben --no-password --tag",
+        "user update anna --tag",
+        "user set-tags anna",
+    ] {
+        for (tag, advice) in [
+            ("Team,MONITORING", r#"use "monitoring""#),
+            ("monitoring management", "with commas"),
+        ] {
+            let mut command = broker.command(line);
+            command.arg(tag);
+            let ran = run(command, b"");
+            assert!(ran.code == 2 && ran.err.contains(advice), "{line}: {ran:?}");
+        }
+    }
+    let tags = &broker.json("user show anna")["tags"];
+    assert_eq!(*tags, json!(["administrator", "Team"]));
+}
+
+#[test]
+fn a_stored_default_user_logs_in_only_if_the_definitions_have_it() {
+    let dir = TempDir::new();
+    let (conf, file) = (dir.join("rabbitmq.conf"), dir.join("definitions.json"));
+    let options = [
+        "--auth-enabled=true",
+        "--rabbitmq-conf",
+        conf.to_str().unwrap(),
+    ];
+    let user = "default_user = app\ndefault_pass = pw\n";
+    fs::write(&conf, user).unwrap();
+    let mut broker = Broker::start_with(temp_path(), &options);
+    open(&broker, "app", "pw").unwrap();
+
+    fs::write(
+        &conf,
+        format!("{user}load_definitions = {}", file.display()),
+    )
+    .unwrap();
+    fs::write(&file, "{}").unwrap();
+    broker = broker.stop_and_start(&options);
+    refusal(&broker, "app", "pw");
+
+    // The user has kept its permissions.
+    fs::write(&file, r#"{"users": [{"name": "app", "password": "pw"}]}"#).unwrap();
+    broker = broker.stop_and_start(&options);
+    open(&broker, "app", "pw").unwrap();
 }
 
 #[test]
@@ -442,7 +483,7 @@ fn a_flag_is_not_taken_for_a_password() {
 #[test]
 fn definitions_create_a_user_without_a_password_or_remove_its_password() {
     let file = temp_path().with_extension("json");
-    let write = |mut user: serde_json::Value| {
+    let write = |mut user: Value| {
         user["name"] = json!("anna");
         let grant = json!({"user": "anna", "vhost": "/", "configure": "", "write": "", "read": ""});
         let document = json!({"users": [user], "permissions": [grant]});
