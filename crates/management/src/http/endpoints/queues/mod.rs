@@ -94,7 +94,10 @@ pub(super) fn routes(routes: &mut Routes) {
     routes
         .delete("/api/queues/{vhost}/{name}", "Delete a queue", remove)
         .query(&[
-            ("if-empty", "If true, fails while the queue has messages"),
+            (
+                "if-empty",
+                "If true, fails while the queue has jobs or dead letters",
+            ),
             ("if-unused", "If true, fails while the queue has consumers"),
         ])
         .error_object();
