@@ -531,7 +531,7 @@ fn a_backup_delays_only_the_pause_and_a_repeated_request_joins() {
     w.settle();
     assert_eq!(w.answers, [Ok(()), Ok(())]);
     let records = w.chunks.last().unwrap().records.iter();
-    let kinds: Vec<_> = records.map(|it| tanda_engine::record_kind(it)).collect();
+    let kinds: Vec<_> = records.map(|it| record_kind(it)).collect();
     assert_eq!(kinds, ["Queue", "Ledger"], "the pause copies no message");
 }
 

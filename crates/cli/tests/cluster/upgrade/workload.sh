@@ -44,7 +44,7 @@ for queue in jobs keyed parked missing; do
     tanda send "$queue" a b c d e f a --header t=a --tenant a --weight 2
     tanda send "$queue" g --header t=b --delay 1h --idempotency-key g
     tanda send "$queue" h
-    tanda queue update "$queue" --max-attempts 1 --on-failure "$dir/failure.lua"
+    tanda queue update "$queue" --max-attempts 1 --on-failure "$dir/failure.lua" --yes
     tanda consume "$queue" --exec false --count 2 --wait 1s
     tanda consume "$queue" --ack --wait 3s --throttle 'api=1/1h;key=header:t' &
     tanda redrive "$queue" --count 1 --to moved
@@ -63,7 +63,7 @@ done
 post api/tanda/vhosts/%2F/exchanges/amq.topic/route '{"routing_key":"a.b"}'
 for queue in renders missing; do
     tanda queue create renders --fairness time --max-in-flight-per-key 2 --history all
-    tanda queue update "$queue" --message-ttl 1h --dead-letter-queue moved
+    tanda queue update "$queue" --message-ttl 1h --dead-letter-queue moved --yes
     tanda send "$queue" a b c --tenant a
     tanda send "$queue" d --delay 1h --idempotency-key d
     tanda queue limit "$queue" --tenant a --weight 2
@@ -95,7 +95,7 @@ done
 tanda tenant show a
 tanda tenant show a --idempotency-key c
 tanda tenant remove a --yes
-tanda policy set renders '^renders' --apply-to fila_queues --max-length 1
+tanda policy set renders '^renders' --apply-to fila_queues --max-length 1 --yes
 tanda key create bound --vhost shop --grant 'produce:*'
 tanda config set limit 1 --vhost shop
 tanda config delete limit --vhost shop
@@ -135,7 +135,7 @@ for _ in first again; do
     tanda topic-permission clear ada
     tanda user set-tags ada management
     tanda user delete ada --yes
-    tanda policy delete limits
+    tanda policy delete limits --yes
     tanda quota delete vhost /
     tanda vhost delete shop --yes
     tanda queue purge jobs --yes
