@@ -100,12 +100,13 @@ def test_a_dry_run_predicts_what_a_chain_discards(clients: Clients, name: str, c
 
 
 def test_a_policy_also_limits_the_target_that_its_queues_share(clients: Clients, name: str) -> None:
-    fill(clients, name, {})
-    fill(clients, f"{name}b", {"dead-letter-queue": f"{name}.dlq"})
+    clients.create(f"{name}.dead", {"dead-letter-queue": False})
+    for queue in [name, f"{name}b"]:
+        fill(clients, queue, {"dead-letter-queue": f"{name}.dead"})
     policy = ["policy", "set", name, f"^{name}", "--max-length=6", "--apply-to=fila_queues"]
     assert discards(clients, *policy) == [0, 2]
     assert "warning" in clients.broker.tanda(*policy, "--yes")
-    until(lambda: stored(clients, name, f"{name}b", f"{name}.dlq") == 18, "two are discarded")
+    until(lambda: stored(clients, name, f"{name}b", f"{name}.dead") == 18, "two are discarded")
 
 
 def test_a_new_target_is_a_loss_only_if_it_discards(clients: Clients, name: str) -> None:

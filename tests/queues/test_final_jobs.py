@@ -63,6 +63,7 @@ def test_the_rules_hold_after_a_crash(start_broker: Start, shards: int) -> None:
             "the final job is stored",
         )
         assert clients.get("a-final", auto_ack=True)[1].headers["tenant"] == "acme"
+        clients.expect("a-final.dlq", "displaced")
         clients.amqp.queue_delete("a-final", if_empty=True)
 
 

@@ -1,5 +1,6 @@
 """A queue can have every setting, whichever protocol created it."""
 
+import pika
 import pytest
 
 from clients import PROTOCOLS, Clients
@@ -173,3 +174,15 @@ def check(clients, queue):
     for body in ["first", "second"]:
         clients.publish(queue, body, "amq.direct", headers={"x-fairness-key": "a"})
     clients.expect(dead_letters, "first", "second")
+
+
+def test_only_a_publisher_that_gets_confirms_has_an_invalid_due_time_refused(clients, name):
+    clients.create(name, {"due-header": "at"})
+    invalid = pika.BasicProperties(headers={"at": "soon"})
+    plain = clients.amqp.connection.channel()
+    for _ in range(20):
+        plain.basic_publish("", name, "unconfirmed", invalid)
+        with pytest.raises(pika.exceptions.NackError):
+            clients.amqp.basic_publish("", name, "confirmed", invalid)
+    clients.expect(name, *["unconfirmed"] * 20)
+    assert "due time was invalid" in clients.broker.tanda("queue", "explain", name)

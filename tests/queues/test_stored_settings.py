@@ -43,8 +43,7 @@ def open_fixture(request, start_broker, tmp_path):
     return connect
 
 
-def test_the_queues_of_0_1_1_behave_as_before(open_fixture):
-    """This test also passes with the binary of that release."""
+def test_the_queues_of_0_1_1_keep_their_settings(open_fixture):
     with open_fixture("queues-0.1.1") as clients:
         clients.expect("parked", *(f"{kind}-{it}" for it in SUFFIXES for kind in DECLARED))
         for suffix in SUFFIXES:
@@ -70,7 +69,7 @@ def check_created(clients, queue):
     clients.expect(queue, "5", "9")
     clients.publish(queue, "discarded", expiration="0")
     clients.expect(queue)
-    clients.expect(f"{queue}.dlq", *["dead"] * 4, "1")
+    clients.expect(f"{queue}.dlq", *["dead"] * 4, "stored", "1", "discarded")
     clients.expect("parked")
 
 

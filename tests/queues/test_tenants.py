@@ -142,12 +142,11 @@ def test_an_old_job_of_an_unknown_tenant_is_not_shown(start_broker: Start, tmp_p
 
 
 def test_a_pause_also_holds_the_next_job_of_an_empty_queue(own: Clients) -> None:
-    assert "no queue" in own.broker.tanda("tenant", "pause", "acme", status=1)
     own.create("q", {})
     own.amqp.queue_declare("", exclusive=True)
     assert re.search("warning.*TTL", own.broker.tanda("queue", "pause", "q", "--tenant=b"))
     paused = own.broker.tanda("tenant", "pause", "acme", "--for=1h")
-    assert re.search("warning.*TTL.*\n.*created later\n.*in 1 queue for 1h", paused)
+    assert re.search("created later\nwarning.*TTL.*\n.*in 1 queue for 1h", paused)
     assert "paused, and has no jobs, in q." in own.broker.tanda("tenant", "show", "acme")
     for tenant in ["acme", "globex"]:
         own.send("q", tenant, key=tenant)
@@ -156,6 +155,63 @@ def test_a_pause_also_holds_the_next_job_of_an_empty_queue(own: Clients) -> None
         assert f'"acme" in {changed} queue' in own.broker.tanda("tenant", "pause", "acme", *flags)
     assert re.search("q: ended a pause .* no end", own.broker.tanda("tenant", "resume", "acme"))
     assert own.get("q")[2] == b"acme"
+
+
+@pytest.mark.parametrize("end", [["resume"], ["remove", "--yes"]])
+def test_a_pause_covers_later_queues_of_every_group(own: Clients, end: list[str]) -> None:
+    own.broker.tanda("tenant", "pause", "acme")
+    own.create("a", {})
+    own.create("b", {})
+    own.amqp.queue_declare("c")
+    for queue in "abc":
+        for tenant in ["acme", "globex"]:
+            own.send(queue, tenant, key=tenant)
+        assert [own.amqp.basic_get(queue, True)[2] for _ in range(2)] == [b"globex", None]
+    assert "whole virtual host" in own.broker.tanda("tenant", "show", "acme")
+    refusal = own.broker.tanda("queue", "resume", "a", "--tenant=acme", status=1)
+    assert "tanda tenant resume" in refusal
+    own.broker.tanda("tenant", *end, "acme")
+    own.create("d", {})
+    for queue in "abcd":
+        own.send(queue, "acme", key="acme")
+        assert own.amqp.basic_get(queue, True)[2] == b"acme"
+
+
+def test_a_login_that_sets_no_policies_pauses_only_its_own_queues(start_broker: Start) -> None:
+    broker = start_broker(*AUTHENTICATION)
+    admin = f"--api-key={ADMIN_KEY}"
+    for queue in ["own", "other"]:
+        broker.tanda("queue", "create", queue, admin)
+    created = broker.tanda("--json", "key", "create", "team", "--grant=admin:own", admin)
+    team = f"--api-key={json.JSONDecoder().raw_decode(created[created.index('{') :])[0]['key']}"
+    paused = broker.tanda("tenant", "pause", "acme", team)
+    assert "in 1 queue" in paused and "no later queue" in paused
+    assert "whole virtual host" not in broker.tanda("tenant", "show", "acme", admin)
+    broker.tanda("tenant", "pause", "acme", admin)
+    assert "may set policies" in broker.tanda("tenant", "resume", "acme", team, status=1)
+    assert "in 2 queues" in broker.tanda("tenant", "resume", "acme", admin)
+    assert "paused" not in broker.tanda("tenant", "show", "acme", admin)
+
+
+@pytest.mark.parametrize("creator", ["http", "amqp", "amaquet", "definitions", "script"])
+def test_two_tenants_can_use_one_idempotency_key(clients: Clients, name: str, creator: str) -> None:
+    script = "function on_enqueue(msg) return { fairness_key = msg.headers.tenant } end"
+    match creator:
+        case "amqp":
+            clients.amqp.queue_declare(name, durable=True)
+        case "amaquet":
+            clients.amaquet.call("queue.create", queue=name)
+        case "definitions":
+            clients.http("POST", "definitions/%2F", {"queues": [{"name": name, "fila": {}}]})
+        case _:
+            clients.create(name, {"on-enqueue": script} if creator == "script" else {})
+    for tenant in ["acme", "globex"] * 2:
+        header = "tenant" if creator == "script" else "x-fairness-key"
+        clients.publish(name, tenant, headers={header: tenant, "x-idempotency-key": "invoice-17"})
+    show = ["message", "show", name, "--idempotency-key=invoice-17"]
+    assert "globex" in clients.broker.tanda(*show, "--tenant=globex")
+    assert "--tenant" in clients.broker.tanda(*show, status=1)
+    clients.expect(name, "acme", "globex")
 
 
 def test_a_removal_takes_everything_of_one_tenant(start_broker: Start) -> None:

@@ -24,10 +24,22 @@ pub struct Tenant {
     pub at_ms: u64,
     /// By name.
     pub queues: Vec<TenantQueue>,
+    /// The pause in the whole virtual host, which also covers later queues.
+    pub pause: Option<Pause>,
+    /// The caller may start and end such a pause.
+    pub may_pause: bool,
     /// The overrides of the tenant's buckets, for a caller who may list them.
     pub throttle_limits: Vec<ThrottleOverride>,
     /// The queues that have not answered. The answer is partial unless this is empty.
     pub unavailable_queues: Vec<String>,
+}
+
+/// `PUT /api/tanda/tenants/{key}/pause`.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct PauseTenant {
+    /// Absent or null for a pause that lasts until a resume.
+    pub duration_ms: Option<u64>,
 }
 
 /// What the tenant has in one queue.

@@ -9,7 +9,7 @@ use tanda_model::{
     admin::admin_call,
     manage::settings::{SettingsReport, ShowSettings},
     parameter::definition::Definition,
-    settings::{DeadLetterTarget, QueueDefinition, Setting, SettingValue, Values},
+    settings::{DeadLetterTarget, QueueDefinition, Setting, SettingValue, Source, Values},
 };
 use tanda_runtime::client::ClientError;
 
@@ -92,4 +92,10 @@ pub(crate) fn script_problem(error: CheckScriptsError) -> String {
         CheckScriptsError::Unsupported => NO_SCRIPT_HOST.to_owned(),
         CheckScriptsError::Refused { problem } => problem,
     }
+}
+
+/// Whether the queue or a policy sets the value.
+pub(crate) fn is_given(report: &SettingsReport, setting: Setting) -> bool {
+    let mut all = report.effective.iter();
+    all.any(|it| it.0 == setting && it.2 != Source::Default)
 }

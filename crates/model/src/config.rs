@@ -2,7 +2,7 @@
 
 use ahash::RandomState;
 
-use crate::settings::Presets;
+use crate::settings::{Format, Presets, QueueDefinition};
 use crate::{Backoff, Feature, RetryPolicy};
 
 /// Settings of one engine.
@@ -124,6 +124,13 @@ impl EngineConfig {
     #[inline]
     pub const fn supports(&self, feature: Feature) -> bool {
         feature.is_in(self.cluster_version)
+    }
+
+    /// Gives a queue the default of `dedup-key` that a new one has.
+    pub const fn separate_tenants_in(&self, queue: &mut QueueDefinition) {
+        if self.supports(Feature::KeysOfTenants) {
+            queue.format = Format::V10;
+        }
     }
 
     /// The hasher of all tables, seeded so that runs repeat and clients cannot predict it.

@@ -83,7 +83,7 @@ pub use limits::memory::{MemoryUser, QueueMemory, Restriction, Size, StateKind};
 pub use limits::quota::{Quota, QuotaExceeded, QuotaTable, Resource, Subject, Usage};
 pub use limits::share::{LimitReached, SharedLimit, UsageByVhost};
 pub use messaging::publish::{
-    PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget, Reasons,
+    JobOption, PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget, Reasons,
 };
 pub use messaging::resume::{LeaseOwner, ReceivedDelivery, Resumption};
 pub use messaging::settle::{

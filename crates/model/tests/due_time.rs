@@ -4,7 +4,7 @@ use tanda_model::content::due_time::DueTime::{self, Absent, At, Invalid};
 use tanda_model::{Content, Form, Millis};
 
 #[test]
-fn only_a_timestamp_counts_in_seconds() {
+fn a_timestamp_counts_in_seconds() {
     const NOON_S: u64 = 1_798_718_400;
     let noon = |ms: u64| At(Millis(NOON_S * 1_000 + ms));
     let read = |form, name, head: &[u8], number: u64| {
@@ -19,7 +19,7 @@ fn only_a_timestamp_counts_in_seconds() {
     assert_eq!(timestamp(u64::MAX), Invalid);
     assert_eq!(
         read(Form::Amqp, "at", b"\x20\0\0\0\0\x0c\x02atl", NOON_S),
-        Invalid
+        noon(0)
     );
     assert_eq!(
         read(Form::Amqp, "amqp.timestamp", b"\0\x40", NOON_S),
@@ -33,7 +33,7 @@ fn only_a_timestamp_counts_in_seconds() {
 }
 
 #[test]
-fn a_text_is_iso_8601_or_milliseconds() {
+fn a_text_is_iso_8601_seconds_or_milliseconds() {
     let noon = |ms: u64| At(Millis(1_798_718_400_000 + ms));
     for (text, expected) in [
         ("2026-12-31T12:00:00Z", noon(0)),
@@ -63,7 +63,8 @@ fn a_text_is_iso_8601_or_milliseconds() {
         ("2026-12-31T13:00[Europe/Bern]", Invalid),
         ("2026-02-30", Invalid),
         ("12:00", Invalid),
-        ("1798718400", Invalid),
+        ("1798718400", noon(0)),
+        ("1798718400.25", noon(250)),
         ("1798718400000000", Invalid),
         ("NaN", Invalid),
         ("tomorrow", Invalid),

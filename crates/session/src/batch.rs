@@ -82,10 +82,20 @@ impl<K: Copy + PartialEq> Batch<K> {
 impl<K> Batch<K> {
     /// Splits the batch into the state to keep and the request to send.
     pub(crate) fn into_request(
-        self,
+        mut self,
         vhost: VhostId,
         blockable: Option<ConnId>,
     ) -> (Published<K>, PublishBatch) {
+        if self.segments.iter().any(|it| it.first_tag.is_none())
+            && self.segments.iter().any(|it| it.first_tag.is_some())
+        {
+            let mut items = self.items.iter_mut();
+            for segment in &self.segments {
+                for item in items.by_ref().take(segment.count) {
+                    item.ignores_queues |= segment.first_tag.is_none();
+                }
+            }
+        }
         let data = Bytes::from(self.data);
         let published = Published {
             data: data.clone(),

@@ -84,8 +84,9 @@ const HINTS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::InvalidFrame,
-        "the broker cannot read the request; a job may be larger than limits.max_message, or \
-         have an invalid value in its queue's priority-header, ttl-header or batch-header",
+        "the broker cannot accept the request; a job may be larger than limits.max_message, or \
+         have a priority, TTL, due time, batch or idempotency key that its queue cannot honour; \
+         `tanda queue explain` names the cause",
     ),
     (
         ErrorCode::CreditExhausted,

@@ -82,7 +82,7 @@ fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
         let status = node.ok("cluster status");
         status.contains("rebalancing is paused").then_some(())
     });
-    assert!(node.ok("cluster finalize").contains("version 6 already"));
+    assert!(node.ok("cluster finalize").contains("version 7 already"));
     wait_for_new_identity(&cluster);
     assert!(
         node.ok("cluster status")

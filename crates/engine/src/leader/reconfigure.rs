@@ -101,8 +101,15 @@ impl Reconfigurer<'_> {
         }
         if self.core.placement(index).is_here() {
             self.set_throttles(cx.now, index);
+            let end = self.core.catalog_lsn();
             let QueueParts { queue, config, .. } = self.core.queue_parts(index);
-            if has_changed || queue.tenants.is_none() {
+            let pauses = self.policies.pauses.of(queue.identity().vhost);
+            let has_new_pauses = TenantGate(queue).set_vhost_pauses(pauses);
+            if has_new_pauses {
+                // No delivery may show a resume that a crash can undo.
+                queue.wait_for(end.max(queue.last_lsn));
+            }
+            if has_changed || has_new_pauses || queue.tenants.is_none() {
                 TenantGate(queue).follow_changes(None, config.hasher());
             }
         }
@@ -163,7 +170,9 @@ impl Reconfigurer<'_> {
             let mut record = self.core.queues().record(index);
             record.definition.ordering = wanted;
             // The older layout would turn a policy's ordering into the queue's own.
-            record.definition.is_legacy &= !record.definition.is_paired;
+            if record.definition.is_paired {
+                record.definition.format = record.definition.format.named();
+            }
             self.put_queue(cx, record);
         }
     }

@@ -140,7 +140,7 @@ impl Timers<'_> {
             let Some((_, key)) = first.filter(|it| it.0 <= cx.now).cloned() else {
                 break;
             };
-            let mut control = queue.control(key.as_deref());
+            let mut control = queue.state.control(key.as_deref());
             control.pause = None;
             self.core.set_control(cx, index, key.as_deref(), control);
         }

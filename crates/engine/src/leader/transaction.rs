@@ -188,7 +188,7 @@ impl Transaction<'_> {
         let watches = if is_routed { &*route.watches } else { &[] };
         self.routes.charge_copies(indexes.len() + watches.len());
         let bcc = bcc::attributes_of(batch, item);
-        let new = Incoming::new(item, &batch.data, &bcc);
+        let new = Incoming::sent(item, batch, &bcc);
         room.take_message(&new, self.core.queues(), indexes.iter().copied())
             .inspect_err(|it| Ledgers::new(self.core).on_refused(&indexes, 1, *it))?;
         let targets = indexes.into_iter().map(|index| {
@@ -259,7 +259,7 @@ impl Transaction<'_> {
             }
             let placed = Writer::new(self.core, self.inbound).put_in_all(
                 cx,
-                &Incoming::new(item, &batch.data, &bcc::attributes_of(batch, item)),
+                &Incoming::sent(item, batch, &bcc::attributes_of(batch, item)),
                 targets,
             );
             let stored = placed.stored.map(PublishResult::Stored);

@@ -33,6 +33,14 @@ pub(crate) struct ControlRecord {
 }
 
 impl Pause {
+    /// The pause that lasts from the earlier start to the later end.
+    pub(crate) fn joined(self, other: Option<Self>) -> Self {
+        other.map_or(self, |it| Self {
+            since: self.since.min(it.since),
+            until: self.until.max(it.until),
+        })
+    }
+
     pub(crate) fn report(self, now: Millis) -> PauseReport {
         PauseReport {
             elapsed_ms: self.since.until(now),

@@ -2,7 +2,7 @@
 //! arguments are parsed again on replay.
 
 use bytes::Bytes;
-use tanda_model::settings::{QueueDefinition, QueueType, Values};
+use tanda_model::settings::{Format, QueueDefinition, QueueType, Values};
 use tanda_model::{
     AmqpPolicy, Backoff, Defaults, DeliveryDurability, KeyKind, KeyPart, MaxLength,
     MissingOrderingKey, Ordering, Overflow, QueueConfig, ReplayError, RetryPolicy, ScriptFailure,
@@ -16,13 +16,14 @@ const DURABLE: u8 = 1;
 const EXCLUSIVE: u8 = 2;
 const AUTO_DELETE: u8 = 4;
 const FILA_CONFIG: u8 = 8;
+const SEPARATES_TENANTS: u8 = 16;
 
 /// Starts the layout with named values. The other starts with a lease duration, which is never 0.
 const NAMED: u64 = 0;
 
 /// Writes the settings and the virtual host. With `is_last`, trailing defaults may be left out.
 pub(super) fn encode(out: &mut Vec<u8>, queue: &QueueDefinition, vhost: VhostId, is_last: bool) {
-    if queue.is_legacy {
+    if queue.format == Format::V4 {
         // The queue holds a copy of every default that it uses.
         let config = queue.to_config(&queue.resolve(&Defaults::default()));
         encode_config(out, &config);
@@ -66,7 +67,7 @@ pub(super) fn decode(
         auto_delete,
         args,
         ..
-    } = decode_declaration(flags & !FILA_CONFIG, reader)?;
+    } = decode_declaration(flags & !(FILA_CONFIG | SEPARATES_TENANTS), reader)?;
     let mut values = || {
         Values::from_table(reader.long_bytes()?)
             .ok_or_else(|| reader.problem("a queue setting is unknown or malformed"))
@@ -78,6 +79,10 @@ pub(super) fn decode(
         auto_delete,
         is_paired,
         args,
+        format: match flags & SEPARATES_TENANTS {
+            0 => Format::V5,
+            _ => Format::V10,
+        },
         reads_fila_config: flags & FILA_CONFIG != 0,
         values: values()?,
         dead_letter_values: values()?,
@@ -114,7 +119,8 @@ fn encode_declaration(out: &mut Vec<u8>, queue: &QueueDefinition) {
         u8::from(queue.durable) * DURABLE
             + u8::from(queue.exclusive) * EXCLUSIVE
             + u8::from(queue.auto_delete) * AUTO_DELETE
-            + u8::from(queue.reads_fila_config) * FILA_CONFIG,
+            + u8::from(queue.reads_fila_config) * FILA_CONFIG
+            + u8::from(queue.separates_tenants()) * SEPARATES_TENANTS,
     );
     put_long(out, &queue.args);
 }

@@ -8,6 +8,7 @@ use tanda_model::{
     Resource, ThrottleLimit, ThrottleUnit, VhostId, VhostMetadata,
 };
 
+use super::control::Pause;
 use super::reader::Reader;
 use super::{Kind, begin, put_long, put_short};
 
@@ -61,8 +62,25 @@ impl ParameterRecord {
         if policy.is_some_and(|it| decode_policy(&key, it).is_none()) {
             return Err(reader.problem("a policy is malformed or has an unknown queue type"));
         }
+        if key.is_tenant_pause() && value.as_ref().is_some_and(|it| decode_pause(it).is_none()) {
+            return Err(reader.problem("a tenant's pause is malformed"));
+        }
         Ok(Self { key, value })
     }
+}
+
+pub(crate) fn encode_pause(pause: Pause) -> Bytes {
+    [pause.since, pause.until]
+        .map(|it| it.0.to_be_bytes())
+        .concat()
+        .into()
+}
+
+pub(crate) fn decode_pause(value: &[u8]) -> Option<Pause> {
+    let mut reader = Reader::new(value);
+    let since = reader.millis().ok()?;
+    let until = reader.millis().ok()?;
+    (!reader.has_more()).then_some(Pause { since, until })
 }
 
 pub(crate) fn encode_policy(entry: &PolicyEntry) -> Bytes {

@@ -9,7 +9,10 @@ use tanda_model::{
     ParameterKey, PolicyKind, Quota, StateKind, UsageByVhost, VhostId, VhostMetadata,
 };
 
-use crate::record::parameter::{ParameterRecord, decode_metadata, decode_policy, decode_quota};
+use crate::record::control::Pause;
+use crate::record::parameter::{
+    ParameterRecord, decode_metadata, decode_pause, decode_policy, decode_quota,
+};
 
 /// The memory of an entry besides its key and value.
 const ENTRY_BYTES: usize = 160;
@@ -21,6 +24,7 @@ pub(crate) struct Parameters {
     values: BTreeMap<ParameterKey, Bytes>,
     bytes: usize,
     quotas: usize,
+    pauses: usize,
     /// The number of overrides, and their part of `bytes`.
     overrides: usize,
     override_bytes: usize,
@@ -29,9 +33,9 @@ pub(crate) struct Parameters {
 }
 
 impl Parameters {
-    /// The number of parameters other than quotas and overrides, which have their own limits.
+    /// The number of parameters other than quotas, pauses and overrides, which have other limits.
     pub(crate) fn len(&self) -> usize {
-        self.values.len() - self.quotas - self.overrides
+        self.values.len() - self.quotas - self.pauses - self.overrides
     }
 
     pub(crate) const fn override_count(&self) -> usize {
@@ -83,6 +87,14 @@ impl Parameters {
             .filter_map(|(key, value)| decode_policy(key, value))
     }
 
+    pub(crate) fn pauses_of(&self, vhost: VhostId) -> impl Iterator<Item = (&str, Pause)> {
+        let all = self
+            .values
+            .range(ParameterKey::of_tenant_pause(vhost, "")..);
+        all.take_while(move |(key, _)| key.vhost == Some(vhost) && key.is_tenant_pause())
+            .filter_map(|(key, value)| Some((&*key.name, decode_pause(value)?)))
+    }
+
     pub(super) fn quotas(&self) -> impl Iterator<Item = (&ParameterKey, Quota)> {
         let all = self.values.iter().filter(|(key, _)| key.is_quota());
         all.filter_map(|(key, value)| Some((key, decode_quota(value)?)))
@@ -98,6 +110,7 @@ impl Parameters {
         if let Some(value) = value {
             self.bytes += memory_of(&key, &value);
             self.quotas += usize::from(key.is_quota());
+            self.pauses += usize::from(key.is_tenant_pause());
             if key.is_override() {
                 self.overrides += 1;
                 self.override_bytes += memory_of(&key, &value);
@@ -113,6 +126,7 @@ impl Parameters {
         if let Some(old) = self.values.remove(key) {
             self.bytes -= memory_of(key, &old);
             self.quotas -= usize::from(key.is_quota());
+            self.pauses -= usize::from(key.is_tenant_pause());
             if let Some((owner, bytes)) = ownership(key, &old) {
                 self.owned.remove(&owner, bytes);
             }
@@ -154,6 +168,7 @@ fn ownership(key: &ParameterKey, value: &[u8]) -> Option<((VhostId, StateKind), 
     let bytes = memory_of(key, value);
     let (kind, more) = match PolicyKind::of(key) {
         _ if key.is_override() => (StateKind::Overrides, bytes),
+        _ if key.is_tenant_pause() => (StateKind::TenantLimits, 0),
         Some(_) => (StateKind::Parameters, POLICY_BYTES),
         None => (StateKind::Parameters, 0),
     };

@@ -203,6 +203,7 @@ const fn is_read(request: &manage::Request) -> bool {
                 | policy::Request::ListThrottleOverrides(_)
                 | policy::Request::ListVhostMetadata(_)
                 | policy::Request::ListParameters(_)
+                | policy::Request::ShowTenantPause(_)
         ),
         manage::Request::Quotas(request) => matches!(request, quotas::Request::ListQuotas(_)),
         manage::Request::Controls(it) => !matches!(it, manage::controls::Request::SetControl(_)),

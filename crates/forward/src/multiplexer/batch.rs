@@ -336,7 +336,7 @@ impl SplitBatch {
             let item = self.publish.items.get(*at as usize);
             let topic = item.filter(|it| it.target == PublishTarget::Topic);
             let counted =
-                topic.map(|it| usize::from(!it.counts_only_watches) * sub_batch.served(number));
+                topic.map(|it| usize::from(!it.ignores_queues) * sub_batch.served(number));
             if let Some(known) = self.published.get_mut(*at as usize) {
                 *known = match queues.len() {
                     0 => result,

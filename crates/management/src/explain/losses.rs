@@ -1,7 +1,7 @@
 //! The ways in which a queue loses work, with their causes and remedies.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_model::{DepartureReason as Reason, Ledger, Limit, PublishError};
+use tanda_model::{DepartureReason as Reason, JobOption, Ledger, Limit, PublishError};
 use tanda_text::counted;
 
 use super::{Draft, Facts, text::Commands};
@@ -154,6 +154,22 @@ impl LossText<'_> {
             Some(E::InvalidHeader) => (
                 "the header with their priority, TTL or batch was invalid",
                 "Correct the publisher.",
+            ),
+            Some(E::Ignored(JobOption::Priority)) => (
+                "it would have ignored their priority",
+                "Set priority-header to tanda-priority, and max-priority above 0.",
+            ),
+            Some(E::Ignored(JobOption::Ttl)) => (
+                "it would have ignored their TTL",
+                "Set ttl-header to tanda-ttl-ms.",
+            ),
+            Some(E::Ignored(JobOption::IdempotencyKey)) => (
+                "its dedup-key would have overridden their idempotency key",
+                "Correct the publisher, or unset dedup-key.",
+            ),
+            Some(E::Ignored(JobOption::DueTime)) => (
+                "their due time was invalid",
+                "Correct the publisher or due-header.",
             ),
             Some(E::TooLarge) => (
                 "they were too large",

@@ -96,6 +96,7 @@ pub(crate) fn refusal_text(Refusal { error, reasons }: &Refusal) -> &str {
         PublishError::Storage => "the broker is out of memory or storage",
         PublishError::Overloaded => "too many jobs wait for the queue's on_enqueue script",
         PublishError::InvalidHeader => PublishError::INVALID_HEADER,
+        PublishError::Ignored(option) => option.refusal(),
         PublishError::OrderingKeyMissing => "the job lacks the queue's ordering key",
         PublishError::TooLarge => "the job is too large",
         PublishError::ScriptFailed => "the queue's on_enqueue script failed",

@@ -31,6 +31,12 @@ macro_rules! features {
 features! {
     /// A user's password can have RabbitMQ's PBKDF2 hash.
     Pbkdf2Hashes since 7,
+    /// In a new queue, an idempotency key belongs to its tenant.
+    KeysOfTenants since 7,
+    /// A refusal names the option that a queue cannot honour.
+    OptionRefusals since 7,
+    /// A tenant can be paused in a whole virtual host.
+    TenantPauses since 7,
 }
 
 impl Feature {

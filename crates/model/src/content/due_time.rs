@@ -1,7 +1,5 @@
 //! The time in a message's `due-header`.
 
-use core::ops::Range;
-
 use jiff::civil::{Time, date};
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::{Offset, TimeZoneDatabase};
@@ -10,8 +8,8 @@ use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use crate::{Content, Form, Millis};
 
-/// As milliseconds these are before 1974, so the publisher has almost certainly sent seconds.
-const SECONDS: Range<f64> = 1e9..1e11;
+/// As milliseconds, a smaller number would be before 1974, so it counts seconds.
+const MS_MIN: f64 = 1e11;
 /// The end of the year 9999, as in RFC 3339.
 const SECONDS_MAX: u64 = 253_402_300_800;
 const MS_MAX: f64 = SECONDS_MAX as f64 * 1e3;
@@ -23,7 +21,7 @@ pub enum DueTime {
     Absent,
     /// A time of the wall clock.
     At(Millis),
-    /// The value is not ISO 8601, a timestamp or Unix milliseconds.
+    /// The value is not ISO 8601, a timestamp, or Unix seconds or milliseconds.
     Invalid,
 }
 
@@ -94,8 +92,13 @@ fn timestamp_fraction_ms(content: Content<'_>, name: &str) -> Option<u64> {
     reason = "the cast saturates at 0"
 )]
 fn of_number(text: &str) -> Option<Millis> {
-    let ms: f64 = text.parse().ok()?;
-    (ms.is_finite() && ms <= MS_MAX && !SECONDS.contains(&ms)).then(|| Millis(ms.ceil() as u64))
+    let number: f64 = text.parse().ok()?;
+    let ms = if number < MS_MIN {
+        number * 1e3
+    } else {
+        number
+    };
+    (ms.is_finite() && ms <= MS_MAX).then(|| Millis(ms.ceil() as u64))
 }
 
 fn of_date(text: &str) -> Option<Millis> {

@@ -123,6 +123,17 @@ impl<'a> Content<'a> {
         }
     }
 
+    /// Like [`Self::header`], but converts nothing if a header of Tanda's own is absent.
+    #[must_use]
+    #[inline]
+    pub fn rare_header(self, name: &str) -> Option<Cow<'a, [u8]>> {
+        // Another name may stand for a property, whose encoding has no name.
+        let may_have = self.form == Form::Fila
+            || !name.starts_with("tanda-")
+            || (self.properties().windows(name.len())).any(|it| it == name.as_bytes());
+        may_have.then(|| self.header(name.as_bytes()))?
+    }
+
     /// Like [`Self::header`], but does not convert the other headers to find an AMQP text.
     #[must_use]
     #[inline]

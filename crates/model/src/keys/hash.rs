@@ -50,12 +50,35 @@ pub fn key_hash(parts: &[KeyPart], properties: Properties<'_>) -> Option<u128> {
     Some(truncate(hasher))
 }
 
-/// The hash of a producer's idempotency key, for queues without a configured deduplication key.
+/// The hash of a producer's idempotency key, in a queue whose tenants share such keys.
 #[must_use]
 pub fn idempotency_hash(key: &[u8]) -> u128 {
     let mut hasher = Sha256::new();
     add(&mut hasher, 3, key);
     truncate(hasher)
+}
+
+/// The hash of an idempotency key that belongs to a tenant; empty = no tenant.
+#[must_use]
+pub fn tenant_hash(tenant: &str, key: &[u8]) -> u128 {
+    let mut hasher = Sha256::new();
+    if !tenant.is_empty() && !names_tenant(key) {
+        add(&mut hasher, 1, tenant.as_bytes());
+    }
+    add(&mut hasher, 3, key);
+    truncate(hasher)
+}
+
+/// Whether an idempotency key is a named job's, such as `6:resize:4:acme:KEY`. Its handle finds
+/// such a job by that key alone, even if a script has given it another tenant.
+#[must_use]
+pub fn names_tenant(key: &[u8]) -> bool {
+    fn skip_part(text: &[u8]) -> Option<&[u8]> {
+        let (len, rest) = text.split_at(text.iter().position(|it| !it.is_ascii_digit())?);
+        let len = str::from_utf8(len).ok()?.parse().ok()?;
+        rest.strip_prefix(b":")?.get(len..)?.strip_prefix(b":")
+    }
+    skip_part(key).and_then(skip_part).is_some()
 }
 
 /// The single group of a queue that is ordered as a whole.

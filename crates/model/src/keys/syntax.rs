@@ -81,6 +81,13 @@ impl KeyKind {
 }
 
 impl KeyPart {
+    /// Whether the part is the idempotency key, or a header that carries it.
+    pub fn is_idempotency_key(&self) -> bool {
+        let headers = ["idempotency-key", "x-idempotency-key"];
+        self.kind == KeyKind::IdempotencyKey
+            || headers.iter().any(|it| it.eq_ignore_ascii_case(&self.name))
+    }
+
     /// The header of this name.
     pub fn of_header(name: &str) -> Self {
         let (kind, name) = (KeyKind::Header, name.to_owned());

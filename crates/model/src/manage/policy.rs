@@ -101,6 +101,30 @@ family! { Policy:
         /// Only the buckets with this value in some part.
         value: Option<String>,
     } -> Vec<(VhostId, ThrottleOverride)>;
+    /// Pauses a tenant in every queue that is neither exclusive nor an automatic dead-letter queue.
+    /// It never shortens such a pause. The reply is sent once the pause applies.
+    PauseTenant {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The fairness key.
+        key: String,
+        /// `None` = until a resume.
+        duration_ms: Option<u64>,
+    } -> Result<(), TopologyError>;
+    /// Ends such a pause, and leaves those of single queues.
+    ResumeTenant {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The fairness key.
+        key: String,
+    } -> ();
+    /// Reports such a pause.
+    ShowTenantPause {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The fairness key.
+        key: String,
+    } -> Option<super::controls::PauseReport>;
 }
 
 impl Reply {
@@ -119,6 +143,9 @@ impl Reply {
             Self::ListThrottleOverrides(all) => all.iter().map(|it| it.1.weight_bytes()).sum(),
             Self::SetPolicy(_)
             | Self::SetThrottleOverride(_)
+            | Self::PauseTenant(_)
+            | Self::ResumeTenant(())
+            | Self::ShowTenantPause(_)
             | Self::SetPolicies(_)
             | Self::ClearPolicy(_)
             | Self::SetVhostMetadata(_)

@@ -59,6 +59,14 @@ pub enum QueueOrigin {
 }
 
 impl ImportQueue {
+    /// Like Fila's `CreateQueue`, but without that protocol's rule for idempotency keys.
+    pub fn of(spec: QueueSpec) -> Self {
+        Self {
+            origin: QueueOrigin::Fila(Box::new(spec)),
+            settings: ImportedSettings::default(),
+        }
+    }
+
     /// The queue's virtual host and name.
     pub fn queue(&self) -> (VhostId, &str) {
         match &self.origin {

@@ -104,8 +104,9 @@ pub struct PublishItem {
     pub transient: bool,
     /// The session returns the message if it is unroutable. Affects only statistics.
     pub mandatory: bool,
-    /// [`PublishResult::Sent`] counts no queues.
-    pub counts_only_watches: bool,
+    /// The sender learns nothing about queues. [`PublishResult::Sent`] counts none, and none refuses
+    /// the message for a [`JobOption`].
+    pub ignores_queues: bool,
     /// Time to live, counted from `enqueued_at`.
     pub ttl_ms: Option<u64>,
 }
@@ -240,6 +241,44 @@ pub enum PublishError {
     Storage,
     /// The header that the queue reads as the priority, the TTL or the job batch is invalid.
     InvalidHeader,
+    /// The queue would ignore an option of the message.
+    Ignored(JobOption),
+}
+
+/// An option of a send.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobOption {
+    /// The header `tanda-priority` of a Fila message.
+    Priority,
+    /// The header `tanda-ttl-ms` of a Fila message.
+    Ttl,
+    /// The idempotency key.
+    IdempotencyKey,
+    /// The value of the queue's `due-header`.
+    DueTime,
+}
+
+impl JobOption {
+    /// The text for [`PublishError::Ignored`].
+    pub const fn refusal(self) -> &'static str {
+        match self {
+            Self::Priority => {
+                "the queue would ignore the job's priority; give the queue a max-priority above 0 \
+                 and the priority-header tanda-priority"
+            }
+            Self::Ttl => {
+                "the queue would ignore the job's TTL; give the queue the ttl-header tanda-ttl-ms"
+            }
+            Self::IdempotencyKey => {
+                "the queue's dedup-key would override the job's idempotency key; send no such key, \
+                 or unset dedup-key"
+            }
+            Self::DueTime => {
+                "the job has no valid time in the queue's due-header; send ISO 8601, or Unix \
+                 seconds or milliseconds"
+            }
+        }
+    }
 }
 
 impl PublishError {

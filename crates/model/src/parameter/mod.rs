@@ -19,6 +19,9 @@ pub(crate) const KEY_QUOTA_COMPONENT: &str = "key-limits";
 /// The component that holds the overrides of throttles.
 const OVERRIDE_COMPONENT: &str = "throttle-limits";
 
+/// The component that holds the pauses of tenants in a whole virtual host, by tenant.
+const PAUSE_COMPONENT: &str = "tanda-tenant-pauses";
+
 /// Identifies a parameter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ParameterKey {
@@ -89,6 +92,20 @@ impl ParameterKey {
         self.component == OVERRIDE_COMPONENT
     }
 
+    /// The key of a tenant's pause.
+    pub fn of_tenant_pause(vhost: VhostId, tenant: &str) -> Self {
+        Self {
+            vhost: Some(vhost),
+            component: PAUSE_COMPONENT.to_owned(),
+            name: tenant.to_owned(),
+        }
+    }
+
+    /// Whether the parameter holds a tenant's pause.
+    pub fn is_tenant_pause(&self) -> bool {
+        self.component == PAUSE_COMPONENT
+    }
+
     /// Whether the parameter holds a quota.
     pub fn is_quota(&self) -> bool {
         matches!(
@@ -102,6 +119,7 @@ impl ParameterKey {
         self.component == VHOST_COMPONENT
             || self.is_quota()
             || self.is_override()
+            || self.is_tenant_pause()
             || policy::PolicyKind::of(self).is_some()
     }
 }

@@ -8,7 +8,7 @@ use core::fmt;
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use crate::settings::{
-    KeyTable, QueueDefinition, QueueType, Reach, Setting, SettingValue, ValueType, Values,
+    Format, KeyTable, QueueDefinition, QueueType, Reach, Setting, SettingValue, ValueType, Values,
 };
 use crate::topology::args::{display_value, quoted};
 use crate::{DeclareQueue, Defaults, TopologyCode, TopologyError};
@@ -103,7 +103,10 @@ impl DeclareQueue {
             durable: self.durable && !self.exclusive,
             exclusive: self.exclusive,
             auto_delete: self.auto_delete,
-            is_legacy: queue_type != QueueType::Fila && values.iter().all(is_legacy),
+            format: match queue_type != QueueType::Fila && values.iter().all(is_legacy) {
+                true => Format::V4,
+                false => Format::V5,
+            },
             // A copy, so that the queue does not retain the connection's read buffer.
             args: KeyTable::Arguments(&self.args).written(),
             ..QueueDefinition::default()

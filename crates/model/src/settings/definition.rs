@@ -52,6 +52,31 @@ impl QueueType {
     }
 }
 
+/// The earliest format version that can hold a definition. Release 0.1.6 reads the first two
+/// variants as a `bool`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Format {
+    /// The record has named values.
+    #[default]
+    V5,
+    /// The record has a fixed layout.
+    V4,
+    /// Like `V5`, and an idempotency key belongs to its tenant
+    /// ([ADR 52](../../../../docs/development/adr/0052-keys-of-tenants.md)).
+    V10,
+}
+
+impl Format {
+    /// The format of a definition that no longer fits the fixed layout.
+    #[must_use]
+    pub const fn named(self) -> Self {
+        match self {
+            Self::V4 | Self::V5 => Self::V5,
+            Self::V10 => Self::V10,
+        }
+    }
+}
+
 /// A queue's own settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueDefinition {
@@ -67,8 +92,8 @@ pub struct QueueDefinition {
     pub is_paired: bool,
     /// The queue is such a dead-letter queue.
     pub is_dead_letter_queue: bool,
-    /// The record has the layout of format version 4.
-    pub is_legacy: bool,
+    /// Decides the layout of the record, and the default of `dedup-key`.
+    pub format: Format,
     /// The scripts are from release 0.1.1, whose only runtime configuration is that of
     /// `fila.vhost`.
     pub reads_fila_config: bool,
@@ -142,7 +167,7 @@ impl QueueDefinition {
     /// A setting cannot change, or two values contradict each other.
     pub fn changed(&self, changes: &Changes, defaults: &Defaults) -> Result<Self, SettingError> {
         let mut next = Self {
-            is_legacy: false,
+            format: self.format.named(),
             ..self.clone()
         };
         for (setting, value) in changes.0.iter().cloned() {
@@ -178,7 +203,7 @@ impl QueueDefinition {
     ) -> Result<Self, SettingError> {
         self.of_dead_letter_queue().changed(changes, defaults)?;
         let mut next = Self {
-            is_legacy: false,
+            format: self.format.named(),
             ..self.clone()
         };
         for (setting, value) in changes
@@ -215,7 +240,7 @@ impl QueueDefinition {
         Self {
             durable: true,
             is_dead_letter_queue: true,
-            is_legacy: self.is_legacy,
+            format: self.format,
             values,
             dead_letter_values: self.dead_letter_values.clone(),
             ordering,
@@ -227,6 +252,12 @@ impl QueueDefinition {
     /// The effective settings without a policy.
     pub fn resolve(&self, defaults: &Defaults) -> QueueSettings {
         QueueSettings::new(&Resolver::new(self, None, defaults))
+    }
+
+    /// Whether, without a `dedup-key`, two tenants can use the same idempotency key.
+    #[inline]
+    pub const fn separates_tenants(&self) -> bool {
+        matches!(self.format, Format::V10)
     }
 
     /// Whether the queue was declared with this setting's argument.

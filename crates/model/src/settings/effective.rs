@@ -240,13 +240,8 @@ impl QueueSettings {
     /// ran, so that may come again. A repeated idempotency key is a late resend, which must not
     /// replace a newer message.
     pub fn frees_replaced_keys(&self) -> bool {
-        let is_idempotency_key = |part: &KeyPart| {
-            let headers = ["idempotency-key", "x-idempotency-key"];
-            part.kind == KeyKind::IdempotencyKey
-                || headers.iter().any(|it| it.eq_ignore_ascii_case(&part.name))
-        };
         let parts = self.dedup_key.as_ref().filter(|_| self.debounce.is_some());
-        parts.is_some_and(|it| !it.iter().any(is_idempotency_key))
+        parts.is_some_and(|it| !it.iter().any(KeyPart::is_idempotency_key))
     }
 
     /// Whether the deduplication key depends on the result of `on_enqueue`.

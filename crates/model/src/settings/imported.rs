@@ -6,7 +6,7 @@ use super::{Changes, QueueDefinition, Resolver, Setting, SettingError, SettingVa
 use crate::Defaults;
 
 /// The settings of an imported queue, with their keys as the document writes them.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ImportedSettings {
     /// Those of the queue.
     pub own: Changes,

@@ -1,6 +1,8 @@
 //! Converts from and to [`QueueConfig`], the settings in the records of format versions 1 to 4.
 
-use super::{DeadLetterTarget, DefaultValue, QueueDefinition, QueueSettings, QueueType, Setting};
+use super::{
+    DeadLetterTarget, DefaultValue, Format, QueueDefinition, QueueSettings, QueueType, Setting,
+};
 use crate::policy::arguments::{Args, queue_text};
 use crate::{AmqpPolicy, Backoff, Defaults, MaxLength, QueueConfig, RetryPolicy, TopologyError};
 
@@ -104,7 +106,7 @@ impl QueueDefinition {
             }
         }
         Self {
-            is_legacy: true,
+            format: Format::V4,
             reads_fila_config: config.on_enqueue.is_some() || config.on_failure.is_some(),
             ordering: config.ordering.clone(),
             script_version: config.script_version,

@@ -19,7 +19,7 @@ mod table;
 mod value;
 mod values;
 
-pub use definition::{QueueDefinition, QueueType};
+pub use definition::{Format, QueueDefinition, QueueType};
 pub use effective::{
     CooldownRule, CostRule, DeadLetterTarget, DebounceRule, HistoryMode, QueueSettings,
 };
@@ -27,6 +27,8 @@ pub use imported::ImportedSettings;
 pub use key_value::{KeyTable, KeyValue};
 pub use presets::Presets;
 pub use resolver::{PolicyValues, Resolver, Source};
-pub use table::{DefaultValue, Precedence, Reach, Setting, Spec, TENANT_HEADER};
+pub use table::{
+    DefaultValue, PRIORITY_HEADER, Precedence, Reach, Setting, Spec, TENANT_HEADER, TTL_HEADER,
+};
 pub use value::{SettingValue, ValueType};
 pub use values::{Changes, SettingError, Values};

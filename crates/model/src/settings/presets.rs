@@ -21,7 +21,7 @@ impl Presets {
         for (queue_type, setting, value) in &self.0 {
             if *queue_type == queue.queue_type && !queue.values.has(*setting) {
                 queue.values.set(*setting, Some(value.clone()));
-                queue.is_legacy = false;
+                queue.format = queue.format.named();
             }
         }
         queue

@@ -10,6 +10,11 @@ use super::ValueType::{self, Choice, Flag, Header, Script, Text, Throttles};
 /// The other name of `fairness-key`. Requests are rewritten to the released name.
 pub const TENANT_HEADER: &str = "tenant-header";
 
+/// The header in which Fila's clients send a priority.
+pub const PRIORITY_HEADER: &str = "tanda-priority";
+/// The header in which they send a TTL.
+pub const TTL_HEADER: &str = "tanda-ttl-ms";
+
 /// All that is known about a setting.
 #[derive(Clone, Copy, Debug)]
 pub struct Spec {
@@ -215,7 +220,7 @@ settings! {
         /// A job expires this long after it was published.
         MessageTtl = "message-ttl", duration(0), LIMIT;
         /// The header with a job's own TTL, in milliseconds.
-        TtlHeader = "ttl-header", Header, PLAIN;
+        TtlHeader = "ttl-header", Header, PLAIN, defaults: [Unset, Unset, Word(TTL_HEADER)];
         /// The most jobs that may wait.
         MaxLength = "max-length", integer(0, i64::MAX), LIMIT, reach: Reach::All;
         /// The most bytes that the bodies of waiting jobs may have.
@@ -245,7 +250,8 @@ settings! {
         DefaultPriority = "default-priority", integer(0, 255), PLAIN,
             defaults: [Number(0); 3], precedence: Precedence::Argument;
         /// The header with a job's priority, from 0 to 255.
-        PriorityHeader = "priority-header", Header, PLAIN;
+        PriorityHeader = "priority-header", Header, PLAIN,
+            defaults: [Unset, Unset, Word(PRIORITY_HEADER)];
         /// With `queue`, a higher priority goes first whatever its tenant. With `key`, the
         /// tenants take turns, and priorities order only each tenant's own jobs.
         PriorityScope = "priority-scope", Choice(&["queue", "key"]), PLAIN,
@@ -397,7 +403,7 @@ settings! {
         /// first job that was replaced.
         DebounceMax = "debounce-max", duration(0), SOURCE_ONLY,
             defaults: [Derived("ten times `debounce`"); 3];
-        /// This key identifies duplicates, instead of the publisher's idempotency key.
+        /// This key identifies duplicates, instead of a job's tenant and idempotency key.
         DedupKey = "dedup-key", ValueType::Key { is_dedup: true }, SOURCE_ONLY;
         /// How long the queue still drops duplicates of a job after that job has left.
         DedupWindow = "dedup-window", duration(1), INHERITED, is_source_only: true,

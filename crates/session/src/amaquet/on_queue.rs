@@ -3,10 +3,11 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use tanda_model::manage::settings::ImportQueue;
 use tanda_model::{
-    AdminRequest, FrameLimit, GetSpec, MessageId, Permission, PublishBatch, PublishError,
-    PublishItem, PublishTarget, QueueRequest, Reclassify, Request, SettleBatch, SettleItem,
-    SettleQueue, Settlement, Span, Take,
+    AdminCall, AdminRequest, FrameLimit, GetSpec, MessageId, Permission, PublishBatch,
+    PublishError, PublishItem, PublishTarget, QueueRequest, Reclassify, Request, SettleBatch,
+    SettleItem, SettleQueue, Settlement, Span, Take,
 };
 use tanda_wire::amaquet::command::{
     Command, NAME_BYTES_MAX, PushedMessage, QueueNack, QueuePop, QueuePush,
@@ -41,7 +42,7 @@ impl Link {
             Command::QueueCreate(it) => {
                 let mut spec = queue_settings::spec(self.vhost()?, it)?;
                 spec.creator = self.protocol.caller.as_ref().and_then(Actor::subject);
-                let request = AdminRequest::CreateQueue(Box::new(spec));
+                let request = ImportQueue::of(spec).into_request();
                 self.ask(admitted, Call::Create(text(&it.queue.0)), request)
             }
             Command::QueuePush(it) => self.on_push(admitted, it),

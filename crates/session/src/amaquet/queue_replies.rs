@@ -88,6 +88,7 @@ impl Link {
                 "the caller lacks permission to publish to this target",
             ),
             PublishError::InvalidHeader => (ErrorCode::BadRequest, PublishError::INVALID_HEADER),
+            PublishError::Ignored(option) => (ErrorCode::BadRequest, option.refusal()),
             PublishError::OrderingKeyMissing => (
                 ErrorCode::BadRequest,
                 "the message lacks a part of the queue's ordering_key",

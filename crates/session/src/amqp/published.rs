@@ -142,6 +142,7 @@ fn silent_fault(
         | PublishError::ExchangeNotTopic
         | PublishError::TooManyExchanges
         | PublishError::Forbidden
+        | PublishError::Ignored(_)
         | PublishError::InvalidHeader
         | PublishError::OrderingKeyMissing
         | PublishError::QueueFull
@@ -171,7 +172,8 @@ fn publish_fault(link: &Link, error: PublishError, envelope: &Envelope<'_>) -> O
         | PublishError::ExchangeNotTopic
         | PublishError::TooManyExchanges
         | PublishError::Forbidden
-        | PublishError::InvalidHeader | PublishError::OrderingKeyMissing
+        | PublishError::Ignored(_)
+            | PublishError::InvalidHeader | PublishError::OrderingKeyMissing
         | PublishError::TooLarge
         | PublishError::RouteTooCostly
         | PublishError::QueueFull

@@ -17,9 +17,10 @@ pub(super) const fn publish(error: PublishError) -> ErrorCode {
         PublishError::ReservedQueueName => ErrorCode::ReservedQueueName,
         PublishError::Forbidden => ErrorCode::Forbidden,
         PublishError::OrderingKeyMissing => ErrorCode::OrderingKeyMissing,
-        PublishError::InvalidHeader | PublishError::TooLarge | PublishError::RouteTooCostly => {
-            ErrorCode::InvalidFrame
-        }
+        PublishError::InvalidHeader
+        | PublishError::Ignored(_)
+        | PublishError::TooLarge
+        | PublishError::RouteTooCostly => ErrorCode::InvalidFrame,
         // The only code that tells a producer to retry. `Overloaded` is answered for the whole
         // batch.
         PublishError::QueueFull | PublishError::Overloaded | PublishError::Limited(_) => {

@@ -119,6 +119,7 @@ fn send_rejections(
         let is_silent = match error {
             PublishError::QueueFull
             | PublishError::InvalidHeader
+            | PublishError::Ignored(_)
             | PublishError::OrderingKeyMissing
             | PublishError::ScriptFailed
             | PublishError::ScriptTimedOut => true,
@@ -176,6 +177,9 @@ fn refusal(
             ReplyCode::AccessRefused,
             format!("write access to exchange '{exchange}' in vhost '{vhost}' refused"),
         ),
+        PublishError::Ignored(option) => {
+            (ReplyCode::PreconditionFailed, option.refusal().to_owned())
+        }
         PublishError::InvalidHeader => (
             ReplyCode::PreconditionFailed,
             PublishError::INVALID_HEADER.to_owned(),

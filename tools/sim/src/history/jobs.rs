@@ -152,9 +152,11 @@ impl JobHistory {
     }
 }
 
-/// Half of the messages have a key.
+/// Half of the messages have a key. Most have that of a named job, which finds its message without
+/// the tenant.
 pub(crate) fn idempotency_key(tag: u64) -> Option<String> {
-    tag.is_multiple_of(2).then(|| format!("job-{tag}"))
+    let prefix = if tag.is_multiple_of(8) { "" } else { "1:j:0::" };
+    tag.is_multiple_of(2).then(|| format!("{prefix}job-{tag}"))
 }
 
 const fn reset_of(change: ControlChange) -> ControlChange {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use tanda_model::manage::browse::{MessageState, Peeked};
 use tanda_model::settings::{Setting, SettingValue};
-use tanda_model::{KeyKind, KeyPart, MessageId, PublishError, PublishResult};
+use tanda_model::{KeyKind, MessageId, PublishError, PublishResult};
 
 use super::losses::Losses;
 use super::message::{Key, Message};
@@ -171,10 +171,6 @@ impl Keys {
 
 impl Keyed {
     fn new(message: Message, queue: &Listing) -> Self {
-        let default = [KeyPart {
-            kind: KeyKind::IdempotencyKey,
-            name: String::new(),
-        }];
         let dedup = queue
             .effective(Setting::DedupKey)
             .and_then(SettingValue::to_key);
@@ -187,7 +183,7 @@ impl Keyed {
         .any(|it| queue.is_waiting(it));
         let ordering = ordering_parts(|it| queue.effective(it)).filter(|_| !is_pending);
         Self {
-            dedup: message.key(dedup.as_deref().unwrap_or(&default)),
+            dedup: (dedup.and_then(|it| message.key(&it))).or_else(|| message.default_key()),
             group: ordering.and_then(|it| message.key(&it)),
             message,
         }

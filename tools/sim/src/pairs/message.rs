@@ -73,6 +73,19 @@ impl Message {
         values.collect()
     }
 
+    /// The deduplication key in a queue without a `dedup-key` that the message has.
+    pub(super) fn default_key(&self) -> Option<Key> {
+        let part = |kind| KeyPart {
+            kind,
+            name: String::new(),
+        };
+        let tenant = (part(KeyKind::FairnessKey), self.tenant.clone());
+        Some(vec![
+            tenant,
+            (part(KeyKind::IdempotencyKey), self.idempotency_key.clone()?),
+        ])
+    }
+
     /// The values of a deduplication key that other messages can have too, apart from the tenant.
     pub(super) fn repeatable_values(&self) -> impl Iterator<Item = &String> {
         self.idempotency_key.iter().chain([&self.payload])

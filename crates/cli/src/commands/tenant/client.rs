@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tanda_api::{
-    tenant::{KEY_IN_BODY, Tenant},
+    tenant::{KEY_IN_BODY, PauseTenant, Tenant},
     throttle::ThrottleOverrideList,
 };
 
@@ -77,6 +77,32 @@ impl TenantClient {
                  tenant there; `tanda throttle limit` deletes it",
                 it.bucket, it.throttle
             ));
+        }
+    }
+
+    /// Pauses the tenant in the whole virtual host.
+    pub(super) async fn pause(&self, duration_ms: Option<u64>) -> Result<(), Failure> {
+        let body = json!(PauseTenant { duration_ms });
+        self.api
+            .put(&format!("{}/pause", self.path), &body)
+            .await
+            .map(drop)
+    }
+
+    /// Ends the pause in the whole virtual host, if the tenant has one.
+    pub(super) async fn end_pause(&self, tenant: &Tenant) -> Result<(), Failure> {
+        match tenant.pause {
+            None => Ok(()),
+            Some(_) if !tenant.may_pause => Err(Failure::Refused(format!(
+                "tenant {:?} is paused in the whole virtual host {:?}; to end that, use a login \
+                 that may set policies",
+                tenant.key, tenant.vhost
+            ))),
+            Some(_) => self
+                .api
+                .delete(&format!("{}/pause", self.path))
+                .await
+                .map(drop),
         }
     }
 

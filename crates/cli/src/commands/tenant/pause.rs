@@ -18,8 +18,8 @@ use crate::{
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-The pause applies to the queues that exist now. Publishing, schedules and TTLs continue, and running
-jobs finish.")]
+For a login that may set policies, the pause also covers later queues. Any other login pauses the
+queues that it may configure. Publishing, schedules and TTLs continue, and running jobs finish.")]
 pub(crate) struct PauseArgs {
     /// Resume after this time, such as 10m
     #[arg(long = "for", value_name = "DURATION", value_parser = parse_ms)]
@@ -30,7 +30,49 @@ pub(crate) struct PauseArgs {
 
 pub(super) async fn pause(args: PauseArgs, mut target: Target) -> Result<(), Failure> {
     let client = TenantClient::new(args.tenant, &mut target)?;
-    let mut tenant = client.in_all_queues().await?;
+    let tenant = client.in_all_queues().await?;
+    let change = match tenant.may_pause {
+        true => pause_vhost(&client, tenant, args.duration_ms).await?,
+        false => pause_queues(&client, tenant, args.duration_ms).await?,
+    };
+    let time = (args.duration_ms).map(|ms| format!(" for {}", durations::exact(ms)));
+    let sentence = change.sentence("paused") + &time.unwrap_or_default();
+    done(target.json, &json!(change), &sentence)?;
+    note(match change.later_queues {
+        true => "the pause also covers queues that are created later",
+        false => {
+            "the pause covers no later queue; that needs a login that may set policies, and in a \
+             cluster a finalized upgrade"
+        }
+    });
+    // Any message can have a TTL of its own, so the settings cannot rule that out.
+    note("warning: a pause does not stop TTLs, so a job that has one can expire meanwhile");
+    change.errors.check()
+}
+
+async fn pause_vhost(
+    client: &TenantClient,
+    tenant: Tenant,
+    duration_ms: Option<u64>,
+) -> Result<Change, Failure> {
+    client.pause(duration_ms).await?;
+    let mut queues = tenant.queues;
+    queues.retain(|it| !it.automatic_dead_letter_queue);
+    note_longer_pauses(&mut queues, tenant.at_ms, duration_ms);
+    Ok(Change {
+        vhost: tenant.vhost,
+        key: tenant.key,
+        queues: queues.into_iter().map(|it| it.name).collect(),
+        later_queues: true,
+        errors: QueueErrors::default(),
+    })
+}
+
+async fn pause_queues(
+    client: &TenantClient,
+    mut tenant: Tenant,
+    duration_ms: Option<u64>,
+) -> Result<Change, Failure> {
     // The tenant's next job can arrive in a queue that has none now.
     let is_selected = |it: &TenantQueue| {
         !it.automatic_dead_letter_queue && (it.may_configure || it.messages() + it.schedules > 0)
@@ -46,34 +88,46 @@ pub(super) async fn pause(args: PauseArgs, mut target: Target) -> Result<(), Fai
         |it| it.may_configure,
         "the tenant will not be paused",
     );
-    if let Some(end_ms) = args.duration_ms.map(|ms| tenant.at_ms.saturating_add(ms)) {
-        let longer = (tenant.queues).extract_if(.., |it| is_paused_after(it, end_ms));
+    note_longer_pauses(&mut tenant.queues, tenant.at_ms, duration_ms);
+    let body = json!({"fairness_key": client.key, "duration_ms": duration_ms});
+    Ok(Change::apply(client, &tenant, is_selected, "pause", &body).await)
+}
+
+/// Removes the queues in which the tenant's pause already lasts longer.
+fn note_longer_pauses(queues: &mut Vec<TenantQueue>, now_ms: u64, duration_ms: Option<u64>) {
+    if let Some(end_ms) = duration_ms.map(|ms| now_ms.saturating_add(ms)) {
+        let longer = queues.extract_if(.., |it| is_paused_after(it, end_ms));
         if let count @ 1.. = longer.count() {
             let queues = counted(count as u64, "queue");
             note(format_args!("kept a longer pause in {queues}"));
         }
     }
-    let body = json!({"fairness_key": client.key, "duration_ms": args.duration_ms});
-    let change = Change::apply(&client, &tenant, is_selected, "pause", &body).await;
-    let time = (args.duration_ms).map(|ms| format!(" for {}", durations::exact(ms)));
-    let sentence = change.sentence("paused") + &time.unwrap_or_default();
-    done(target.json, &json!(change), &sentence)?;
-    // Any message can have a TTL of its own, so the settings cannot rule that out.
-    note("warning: a pause does not stop TTLs, so a job that has one can expire meanwhile");
-    note("warning: the pause does not cover queues that are created later");
-    change.errors.check()
 }
 
 pub(super) async fn resume(key: KeyArg, mut target: Target) -> Result<(), Failure> {
     let client = TenantClient::new(key, &mut target)?;
     let tenant = client.in_all_queues().await?;
+    client.end_pause(&tenant).await?;
+    let remaining = match tenant.pause {
+        Some(_) => Some(client.in_all_queues().await?),
+        None => None,
+    };
     // Without `controls`, a pause may be hidden, and the broker's refusal says what is missing.
     let is_selected = |it: &TenantQueue| {
         (it.controls.as_ref()).map_or(it.waiting > 0, TenantControls::is_stopped)
     };
     warn_of_access(&tenant, |it| it.controls.is_some(), "a pause can remain");
     let body = json!({"fairness_key": client.key});
-    let change = Change::apply(&client, &tenant, is_selected, "resume", &body).await;
+    let own = remaining.as_ref().unwrap_or(&tenant);
+    let mut change = Change::apply(&client, own, is_selected, "resume", &body).await;
+    if tenant.pause.is_some() {
+        let all = tenant
+            .queues
+            .iter()
+            .filter(|it| is_selected(it) && !change.errors.contains(&it.name));
+        change.queues = all.map(|it| it.name.clone()).collect();
+        change.later_queues = true;
+    }
     json_or_text(target.json, &json!(change), |out| {
         out.line(change.sentence("resumed"))?;
         for it in &tenant.queues {
@@ -125,6 +179,8 @@ struct Change {
     key: String,
     /// By name.
     queues: Vec<String>,
+    /// The change also applies to queues that are created later.
+    later_queues: bool,
     errors: QueueErrors,
 }
 
@@ -153,6 +209,7 @@ impl Change {
             vhost: tenant.vhost.clone(),
             key: tenant.key.clone(),
             queues,
+            later_queues: false,
             errors,
         }
     }

@@ -103,6 +103,12 @@ fn confirm(confirm: ConfirmArgs, tenant: &Tenant) -> Result<(), Failure> {
     confirm.ask(&action, &question)
 }
 
+/// Whether a job of the tenant may still run.
+fn has_work(tenant: &Tenant) -> bool {
+    !tenant.unavailable_queues.is_empty()
+        || (tenant.queues.iter()).any(|it| it.messages() + it.schedules + it.batches > 0)
+}
+
 struct Remover<'a> {
     client: &'a TenantClient,
     report: Report,
@@ -111,6 +117,7 @@ struct Remover<'a> {
 impl Remover<'_> {
     async fn count(&mut self, tenant: &Tenant) {
         self.check_access(tenant);
+        self.report.ends_pause = tenant.pause.is_some();
         self.report
             .throttle_limits
             .clone_from(&tenant.throttle_limits);
@@ -138,7 +145,13 @@ impl Remover<'_> {
             }
         }
         self.remove_all_messages().await?;
-        let last = self.client.with_history().await?;
+        let mut last = self.client.with_history().await?;
+        // That pause hides those of single queues, and refuses their end.
+        if last.pause.is_some() && !has_work(&last) {
+            self.client.end_pause(&last).await?;
+            self.report.ends_pause = true;
+            last = self.client.with_history().await?;
+        }
         self.check_access(&last);
         for queue in &last.queues {
             if queue.messages() + queue.schedules > 0 {
@@ -154,7 +167,10 @@ impl Remover<'_> {
                              see `tanda batch list`";
                 self.report.errors.add(&queue.name, error);
             } else if !self.report.errors.contains(&queue.name) {
-                let result = self.clear_controls(queue).await;
+                let result = match last.pause {
+                    Some(_) => Ok(()),
+                    None => self.clear_controls(queue).await,
+                };
                 let result = result.and(self.forget_history(queue).await);
                 self.report.errors.record(&queue.name, result);
             }
@@ -164,12 +180,7 @@ impl Remover<'_> {
 
     /// A lowered limit must last as long as a message may remain.
     async fn clear_overrides(&mut self, tenant: &Tenant) -> Result<(), Failure> {
-        if !tenant.unavailable_queues.is_empty()
-            || tenant
-                .queues
-                .iter()
-                .any(|it| it.messages() + it.schedules + it.batches > 0)
-        {
+        if has_work(tenant) {
             return Ok(());
         }
         for it in &tenant.throttle_limits {
@@ -372,6 +383,8 @@ struct Report {
     dry_run: bool,
     queues: BTreeMap<String, Removed>,
     throttle_limits: Vec<ThrottleOverride>,
+    /// The tenant had a pause in the whole virtual host.
+    ends_pause: bool,
     unattributed_keys: u64,
     errors: QueueErrors,
 }
@@ -400,7 +413,7 @@ impl Report {
             "removed"
         };
         let key = &self.key;
-        match self.queues.is_empty() && self.throttle_limits.is_empty() {
+        match self.queues.is_empty() && self.throttle_limits.is_empty() && !self.ends_pause {
             true => out.line(format_args!("{verb} nothing of tenant {key:?}"))?,
             false => out.line(format_args!("{verb} from tenant {key:?}:"))?,
         }
@@ -426,6 +439,9 @@ impl Report {
         }
         out.section(&table)?;
         out.section(&overrides_table(&self.throttle_limits))?;
+        if self.ends_pause {
+            out.line("its pause in the whole virtual host")?;
+        }
         if !self.dry_run {
             out.line("")?;
             out.line("To erase removed data from the broker's files now, run `tanda compact`.")?;

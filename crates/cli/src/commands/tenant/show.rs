@@ -123,6 +123,9 @@ fn print(out: &mut Output, tenant: &Tenant) -> Result<(), Failure> {
         counted(sum(|it| it.schedules), "schedule"),
         tenant.vhost,
     ))?;
+    if tenant.pause.is_some() {
+        out.line("It is paused in the whole virtual host, including later queues.")?;
+    }
     let numbers = ["WAITING", "IN FLIGHT", "DEAD", "SCHEDULES"];
     let mut table = Table::new(&["QUEUE", "CONTROLS"], &numbers);
     // `tenant pause` covers every queue, and those rows would hide the others.

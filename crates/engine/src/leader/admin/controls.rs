@@ -22,6 +22,9 @@ const REPORTED_LEASES_MAX: usize = 1024;
 /// Leases that a report counts by key, if the queue does not. It extrapolates to the others.
 const COUNTED_LEASES_MAX: usize = 8192;
 
+/// Keys that need no memory check, so that an operator can pause one during a shortage.
+pub(super) const KEYS_ALWAYS: usize = 16;
+
 /// Answers the requests about controls.
 pub(crate) struct ControlAdmin<'a>(pub(crate) &'a mut QueueStore);
 
@@ -45,7 +48,8 @@ impl ControlAdmin<'_> {
             || TopologyError::new(TopologyCode::NotFound, format!("no queue '{}'", it.name));
         let index = self.0.find_in(it.vhost, &it.name).ok_or_else(missing)?;
         let (queue, key) = (self.0.queue(index), it.key.as_deref());
-        let (old, mut new) = (queue.control(key), queue.control(key));
+        let old = queue.state.control(key);
+        let mut new = old;
         for change in &it.changes {
             match *change {
                 ControlChange::Pause(ms) => {
@@ -54,6 +58,11 @@ impl ControlAdmin<'_> {
                         since: old.pause.map_or(cx.now, |it| it.since),
                         until: ms.map_or(Millis::NEVER, |ms| cx.now.after_ms(ms)),
                     });
+                }
+                ControlChange::Resume if key.and_then(|it| queue.vhost_pause(it)).is_some() => {
+                    let text = "the tenant is paused in the whole virtual host; end that with `tanda \
+                                tenant resume`";
+                    return Err(refused(text.to_owned()));
                 }
                 ControlChange::Resume => new.pause = None,
                 ControlChange::Limit(_) | ControlChange::Weight(_) if key.is_none() => {
@@ -96,8 +105,6 @@ impl ControlAdmin<'_> {
     }
 
     fn check_new_key(&self, queue: &Queue, key: &str) -> Result<(), String> {
-        /// These need no memory check, so that an operator can pause a key during a shortage.
-        const KEYS_ALWAYS: usize = 16;
         let len = key.len();
         let count = queue.controls.as_ref().map_or(0, |it| it.keys.len());
         if len > CONTROLLED_KEY_BYTES_MAX {
@@ -116,7 +123,11 @@ impl ControlAdmin<'_> {
     }
 }
 
-fn check_range(subject: &str, value: Option<u64>, max: u64) -> Result<(), TopologyError> {
+pub(super) fn check_range(
+    subject: &str,
+    value: Option<u64>,
+    max: u64,
+) -> Result<(), TopologyError> {
     let wrong = value.filter(|it| !(1..=max).contains(it));
     wrong.map_or(Ok(()), |it| {
         Err(refused(format!("{subject} must be 1 to {max}, not {it}")))
@@ -126,6 +137,7 @@ fn check_range(subject: &str, value: Option<u64>, max: u64) -> Result<(), Topolo
 fn report(queue: &Queue, wanted: Option<&str>, now: Millis) -> ControlReport {
     let pause = |it: Control| it.pause.map(|it| it.report(now));
     let controlled = queue.controls.iter().flat_map(|it| it.keys.keys());
+    let controlled = controlled.chain(queue.vhost_pauses().into_iter().flat_map(|it| it.keys()));
     let mut keys: BTreeMap<&str, u32> = controlled.map(|key| (&**key, 0)).collect();
     keys.extend(wanted.map(|key| (key, 0)));
     let mut leased = queue.leases.iter().map(|it| queue.key_of(it.1.slot));

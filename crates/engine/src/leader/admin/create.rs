@@ -53,6 +53,7 @@ impl Creator<'_> {
     ) {
         let config = self.core.config();
         let new = new.and_then(|mut new| {
+            config.separate_tenants_in(&mut new.definition);
             let missing = settings.missing_in(&new.definition, true)?;
             let changers = [
                 QueueDefinition::changed,
@@ -85,9 +86,10 @@ impl Creator<'_> {
             config,
         ) = (it, self.core.config());
         let new = || {
-            let definition = config
+            let mut definition = config
                 .presets
                 .apply(QueueDefinition::new(&values, &config.defaults)?);
+            config.separate_tenants_in(&mut definition);
             check_name(&name, definition.is_paired)?;
             check_settings(self.core, &self.core.throttles, vhost, &definition.values)?;
             Ok(NewQueue {
@@ -152,7 +154,8 @@ impl Creator<'_> {
         let (id, mut definition) = (self.core.queues().next_id(), new.definition);
         // The older layout would give the scripts the runtime configuration of `fila.vhost`.
         if definition.reads_fila_config {
-            (definition.is_legacy, definition.reads_fila_config) = (false, false);
+            definition.format = definition.format.named();
+            definition.reads_fila_config = false;
         }
         let home = definition
             .durable

@@ -330,7 +330,8 @@ impl Declarer<'_> {
         script_bytes(&definition.values, config)
             .and_then(|_| check_settings(self.core, throttles, declare.vhost, &definition.values))
             .map_err(|it| refused(format!("invalid args for {text}: {}", it.problem)))?;
-        let definition = config.presets.apply(definition);
+        let mut definition = config.presets.apply(definition);
+        config.separate_tenants_in(&mut definition);
         let partner = format!("{name}{DEAD_LETTER_SUFFIX}");
         if definition.is_paired
             && (partner.len() > NAME_BYTES_MAX

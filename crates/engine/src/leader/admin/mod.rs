@@ -6,6 +6,7 @@ pub(crate) mod create;
 pub(crate) mod declare;
 pub(crate) mod policies;
 pub(crate) mod remove;
+pub(crate) mod tenant_pauses;
 pub(crate) mod update;
 mod validate;
 pub(crate) mod vhost_deletion;

@@ -5,6 +5,7 @@ use tanda_model::manage::policy::{
 };
 use tanda_model::{PolicyKind, ReplyTo, ThrottleLimit, TopologyError, VhostId};
 
+use super::tenant_pauses::TenantPauses;
 use crate::leader::catalog::Catalog;
 use crate::leader::catalog::parameters::ParameterAdmin;
 use crate::leader::catalog::vhosts::VhostAdmin;
@@ -84,6 +85,18 @@ impl PolicyAdmin<'_> {
             Request::ListParameters(it) => {
                 Reply::ListParameters(ParameterAdmin(self.core).list(it.vhost))
             }
+            Request::PauseTenant(it) => match self.pauses().pause(cx, to, &it) {
+                Ok(()) => return Reconfigurer::new(self.core, self.policies).walk_slice(cx),
+                refused => Reply::PauseTenant(refused),
+            },
+            Request::ResumeTenant(it) => {
+                self.pauses().resume(cx, to, it.vhost, &it.key);
+                return Reconfigurer::new(self.core, self.policies).walk_slice(cx);
+            }
+            Request::ShowTenantPause(it) => {
+                let pause = self.pauses().find(it.vhost, &it.key);
+                Reply::ShowTenantPause(pause.map(|it| it.report(cx.now)))
+            }
             Request::SetThrottleOverride(it) => {
                 Reply::SetThrottleOverride(self.set_override(cx, it))
             }
@@ -120,6 +133,10 @@ impl PolicyAdmin<'_> {
             // A stored override passes the checks.
             drop(self.set_override(cx, SetThrottleOverride { vhost, entry }));
         }
+    }
+
+    const fn pauses(&mut self) -> TenantPauses<'_> {
+        TenantPauses::new(self.core, self.policies)
     }
 
     fn overrides(&mut self) -> OverrideAdmin<'_> {

@@ -224,6 +224,9 @@ impl Updater<'_> {
         }
         check_settings(self.core, &self.core.throttles, it.vhost, &values)?;
         record.definition = next;
+        if changes.0.contains(&(Setting::DedupKey, None)) {
+            config.separate_tenants_in(&mut record.definition);
+        }
         Ok((source, record))
     }
 

@@ -131,6 +131,7 @@ impl Agenda {
             self.ledgers.next_time(),
             self.job_batches.timers.next_time(),
             self.earlier_expiries.map(|(at, _)| at),
+            self.policies.pause_end,
         ]
         .into_iter()
         .flatten()

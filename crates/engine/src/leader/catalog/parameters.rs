@@ -117,11 +117,10 @@ impl ParameterAdmin<'_> {
         let new_bytes: usize = values.values().map(Bytes::len).sum();
         let growth = new_bytes.saturating_sub(old().map(Bytes::len).sum());
         let scope = || {
-            let counted = self
-                .0
-                .parameters()
-                .of(key.vhost)
-                .filter(|it| !it.0.is_quota() && !it.0.is_override());
+            let counted =
+                self.0.parameters().of(key.vhost).filter(|it| {
+                    !it.0.is_quota() && !it.0.is_override() && !it.0.is_tenant_pause()
+                });
             counted.map(|(_, value)| value.len())
         };
         let (count, bytes) = (scope().count(), scope().sum::<usize>());

@@ -300,6 +300,7 @@ impl Classifier<'_> {
             attributes,
             key,
             weight: 0,
+            is_confirmed: false,
             idempotency_key,
             delay_ms: 0,
             ttl_ms: None,

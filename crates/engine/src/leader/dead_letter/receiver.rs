@@ -383,6 +383,7 @@ impl Offer<'_> {
             attributes: &message.attributes,
             key: &message.key,
             weight: message.weight,
+            is_confirmed: false,
             idempotency_key: &[],
             delay_ms: message.delay_ms,
             ttl_ms: message.ttl_ms,

@@ -112,6 +112,7 @@ fn incoming(content: &[u8]) -> Incoming<'_> {
         attributes: &[],
         key: "",
         weight: 1,
+        is_confirmed: false,
         idempotency_key: &[],
         form: tanda_model::Form::Fila,
         delay_ms: 0,

@@ -358,6 +358,7 @@ fn overflow_is_dead_lettered() {
         form: Form::Amqp,
         key: "",
         weight: 1,
+        is_confirmed: false,
         idempotency_key: &[],
         delay_ms: 0,
         ttl_ms: None,

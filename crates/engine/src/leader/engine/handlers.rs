@@ -73,6 +73,7 @@ handlers! {
     );
     orphan_keeper = crate::leader::groups::dead_letters::orphans::OrphanKeeper(core; orphans);
     placements = crate::leader::groups::placement::directory::Placements(core; directory);
+    tenant_pauses = crate::leader::admin::tenant_pauses::TenantPauses(core; policies);
     policy_admin = crate::leader::admin::policies::PolicyAdmin(core; routes, watches, policies);
     publisher = crate::leader::publish::Publisher(
         core; inbound, routes, watches, policies, replies

@@ -417,6 +417,7 @@ impl Engine {
         }
         timers!(self).trim_emptied(cx);
         timers!(self).log_earlier_expiries(cx);
+        tenant_pauses!(self).end_due(cx);
         Ledgers::new(&mut self.core.change()).write_due(cx);
         for _ in 0..CLIENT_TIMERS_MAX {
             let abandoned = graces!(self).end_next_grace(cx);

@@ -284,12 +284,12 @@ impl Admitter<'_> {
         index: QueueIndex,
         new: &Incoming<'_>,
     ) -> Option<MessageId> {
-        let settings = self.store.queue(index).settings();
+        let intake = self.store.intake(index);
         // A message that still waits for the script may replace the one that has the key.
-        if settings.dedup_needs_script() || settings.frees_replaced_keys() {
+        if intake.dedup_needs_script(new) || intake.queue.settings().frees_replaced_keys() {
             return None;
         }
-        let dedup = self.store.intake(index).dedup_of(new);
+        let dedup = intake.dedup_of(new);
         self.store.remembered(cx, index, dedup)
     }
 

@@ -246,6 +246,7 @@ fn incoming<'a>(saved: &SavedMessage<'a>, bytes: &'a [u8]) -> Incoming<'a> {
         attributes: bytes.get(content.len()..).unwrap_or_default(),
         key: saved.image.key,
         weight: saved.image.weight,
+        is_confirmed: false,
         idempotency_key: &[],
         delay_ms: 0,
         ttl_ms: None,

@@ -1,11 +1,12 @@
 //! Finds a deduplication key by the keys with which its message was published.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::keys::hash::{Properties, key_hash};
+use tanda_model::keys::hash::{Properties, key_hash, tenant_hash};
 use tanda_model::manage::messages::{KeyOutcome, MessageError, Selector};
 use tanda_model::manage::tenant::KeyMatch;
 use tanda_model::{Form, KeyKind, KeyPart, Millis};
 
+use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
 use crate::record::dedup_key::{KeyImage, Outcome};
 
@@ -22,7 +23,7 @@ impl KeyLookup<'_> {
     pub(crate) fn find(&self, selector: &Selector) -> Result<(KeyImage, QueueIndex), MessageError> {
         let source = self.store.queues().dedup_owner(self.index);
         let queue = self.store.queue(source);
-        let hash = hash_of(selector, queue.settings().dedup_key.as_deref())?;
+        let hash = hash_of(selector, queue)?;
         let found = [self.index, source].into_iter().find_map(|index| {
             let (_, key) = self.store.queues().dedup_entry(index, hash);
             queue
@@ -41,8 +42,8 @@ impl KeyLookup<'_> {
             idempotency_key: idempotency_key.to_owned(),
         };
         for (selector, found) in [
-            (alone, KeyMatch::ByIdempotencyKey),
             (both, KeyMatch::ByBothKeys),
+            (alone, KeyMatch::ByIdempotencyKey),
         ] {
             match self.find(&selector) {
                 Err(MessageError::KeysNotIndexed) => {}
@@ -66,7 +67,8 @@ impl KeyLookup<'_> {
     }
 }
 
-fn hash_of(selector: &Selector, dedup_key: Option<&[KeyPart]>) -> Result<u128, MessageError> {
+fn hash_of(selector: &Selector, queue: &Queue) -> Result<u128, MessageError> {
+    let dedup_key = queue.settings().dedup_key.as_deref();
     let (fairness_key, idempotency_key) = match selector {
         Selector::Id(_) => return Err(MessageError::NotFound),
         Selector::IdempotencyKey(key) => (None, key),
@@ -75,6 +77,10 @@ fn hash_of(selector: &Selector, dedup_key: Option<&[KeyPart]>) -> Result<u128, M
             idempotency_key,
         } => (Some(fairness_key.as_str()), idempotency_key),
     };
+    let by_default = tenant_hash(fairness_key.unwrap_or_default(), idempotency_key.as_bytes());
+    if dedup_key.is_none() && queue.definition().separates_tenants() {
+        return Ok(by_default);
+    }
     let kind = KeyKind::IdempotencyKey;
     let default = [KeyPart {
         kind,
@@ -96,5 +102,5 @@ fn hash_of(selector: &Selector, dedup_key: Option<&[KeyPart]>) -> Result<u128, M
         fairness_key: fairness_key.unwrap_or_default().as_bytes(),
         idempotency_key: idempotency_key.as_bytes(),
     };
-    key_hash(parts, properties).ok_or(MessageError::NotFound)
+    Ok(key_hash(parts, properties).unwrap_or(by_default))
 }

@@ -97,9 +97,7 @@ fn encode(sampler: &mut Sampler<'_>, queue: &Queue, bytes: &mut Vec<u8>) -> usiz
     let sample_len = bytes.len();
     // Settings and pauses decide whether waiting messages need attention.
     if sample.depths.messages > 0 {
-        let keys = queue.controls.iter().flat_map(|it| it.keys.values());
-        let keys = keys.inspect(|_| sampler.spent += 1);
-        let paused_keys = keys.filter(|it| it.pause.is_some()).count();
+        let paused_keys = queue.count_paused_keys(&mut sampler.spent);
         let is_paused = queue.control(None).pause.is_some();
         let rest = (&queue.definition().values, is_paused, paused_keys);
         drop(postcard::to_extend(&rest, &mut *bytes));

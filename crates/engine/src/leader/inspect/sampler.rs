@@ -93,11 +93,10 @@ impl<'a> Sampler<'a> {
             if vhost.is_some_and(|it| it != identity.vhost) {
                 return;
             }
-            let keys = queue.controls.iter().flat_map(|it| it.keys.values());
-            let keys = keys.inspect(|_| this.spent += 1);
+
             let summary = ControlSummary {
                 is_paused: queue.control(None).pause.is_some(),
-                paused_keys: keys.filter(|it| it.pause.is_some()).count() as u64,
+                paused_keys: queue.count_paused_keys(&mut this.spent) as u64,
                 held: TenantLimits(queue).held_messages(),
                 cancelled: Activity::rare(queue).cancelled,
             };

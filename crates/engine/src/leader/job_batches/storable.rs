@@ -23,6 +23,7 @@ pub(super) fn check(store: &QueueStore, index: QueueIndex, it: &CheckFinalJob) -
         attributes: &[],
         key,
         weight: 0,
+        is_confirmed: false,
         idempotency_key: &[],
         delay_ms: 0,
         ttl_ms: None,

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::manage::policy::Reply;
-use tanda_model::{QueueId, ReplyTo, VhostId};
+use tanda_model::{Millis, QueueId, ReplyTo, VhostId};
 
 use crate::state::queue::entries::Slot;
 
@@ -36,6 +36,9 @@ pub(crate) struct PolicyAgenda {
     pub(crate) emptied: BTreeSet<QueueId>,
     /// Queues whose scripts have changed.
     pub(crate) new_scripts: BTreeSet<QueueId>,
+    /// No pause of a whole virtual host ends before this time. Data groups leave that to the meta
+    /// group.
+    pub(crate) pause_end: Option<Millis>,
 }
 
 impl PolicyAgenda {

@@ -7,10 +7,11 @@
 pub(crate) mod agenda;
 pub(crate) mod lease;
 pub(crate) mod overlay;
+pub(crate) mod pauses;
 pub(crate) mod preview;
 pub(crate) mod set;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::VhostId;
 use tanda_model::ids::ExchangeId;
@@ -18,6 +19,7 @@ use tanda_routing::exchange::Exchange;
 use tanda_routing::{ALTERNATE, Topology};
 use tanda_wire::amqp::Table;
 
+use self::pauses::VhostPauses;
 use self::set::{Compiled, Object, PolicySet};
 use crate::state::parameters::{POLICY_BYTES, Parameters};
 
@@ -29,6 +31,7 @@ pub(crate) const OBJECT_WORK: usize = 16;
 pub(crate) struct Policies {
     pub(crate) by_vhost: BTreeMap<VhostId, PolicySet>,
     count: usize,
+    pub(crate) pauses: VhostPauses,
 }
 
 impl Policies {
@@ -40,6 +43,10 @@ impl Policies {
                 all.change(vhost, |set| set.insert(compiled));
             }
         }
+        let paused = parameters.of_vhosts().filter(|it| it.0.is_tenant_pause());
+        for vhost in BTreeSet::from_iter(paused.filter_map(|it| it.0.vhost)) {
+            all.pauses.reload(vhost, parameters);
+        }
         all
     }
 
@@ -48,12 +55,18 @@ impl Policies {
     }
 
     pub(super) fn on_vhost_deleted(&mut self, vhost: VhostId) {
+        self.remove_policies(vhost);
+        self.pauses.remove(vhost);
+    }
+
+    fn remove_policies(&mut self, vhost: VhostId) {
         self.count -= self.by_vhost.remove(&vhost).map_or(0, |set| set.len());
     }
 
     /// Compiles the policies of a virtual host again, and starts to apply them.
     pub(super) fn reload(&mut self, vhost: VhostId, parameters: &Parameters) {
-        self.on_vhost_deleted(vhost);
+        self.remove_policies(vhost);
+        self.pauses.reload(vhost, parameters);
         for entry in parameters.policies_of(vhost) {
             if let Ok(compiled) = Compiled::new(&entry) {
                 self.change(vhost, |set| set.insert(compiled));

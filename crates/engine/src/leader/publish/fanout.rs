@@ -82,7 +82,7 @@ impl Fanout<'_> {
         let PublishBatchItem { item, batch, .. } = new;
         Admitter::new(self.core, self.inbound).check_pressure(cx, batch, &[index])?;
         let bcc = bcc::attributes_of(batch, item);
-        let incoming = Incoming::new(item, &batch.data, &bcc);
+        let incoming = Incoming::sent(item, batch, &bcc);
         if !self.core.queue(index).holds_publishes() {
             return Writer::new(self.core, self.inbound).store_one(cx, index, &incoming);
         }
@@ -107,7 +107,7 @@ impl Fanout<'_> {
     ) -> Result<PublishResult, PublishError> {
         let PublishBatchItem { item, batch, .. } = new;
         let bcc = bcc::attributes_of(batch, item);
-        let incoming = Incoming::new(item, &batch.data, &bcc);
+        let incoming = Incoming::sent(item, batch, &bcc);
         let mut targets = Vec::with_capacity(ids.len());
         for id in ids {
             let checked = Admitter::new(self.core, self.inbound).check_target(cx, *id, &incoming);
@@ -140,7 +140,7 @@ impl Fanout<'_> {
             .check_pressure(cx, batch, queues)
             .inspect_err(|it| Ledgers::new(self.core).on_refused(queues, 1, *it))?;
         let bcc = bcc::attributes_of(batch, item);
-        let incoming = Incoming::new(item, &batch.data, &bcc);
+        let incoming = Incoming::sent(item, batch, &bcc);
         let mut room = self.core.atomic_budget();
         room.take_message(&incoming, self.core.queues(), queues.iter().copied())
             .inspect_err(|it| Ledgers::new(self.core).on_refused(queues, 1, *it))?;
@@ -161,7 +161,7 @@ impl Fanout<'_> {
     ) -> Result<PublishResult, PublishError> {
         let PublishBatchItem { item, batch, .. } = new;
         let bcc = bcc::attributes_of(batch, item);
-        let incoming = Incoming::new(item, &batch.data, &bcc);
+        let incoming = Incoming::sent(item, batch, &bcc);
         let (mut stored, mut duplicate) = (None, None);
         let mut body = SharedBody::for_queues(queues.len());
         let (mut waits, mut refused) = (false, None);

@@ -162,7 +162,7 @@ impl Publisher<'_> {
             return Ok(watched(stored, notified));
         }
         let queues = match (queues, stored) {
-            _ if item.counts_only_watches => 0,
+            _ if item.ignores_queues => 0,
             (_, PublishResult::Unroutable | PublishResult::Duplicate(_) | DIVERTED) => 0,
             ([_], _) => 1,
             _ => answer.stored_in,

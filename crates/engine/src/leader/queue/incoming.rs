@@ -5,14 +5,15 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use tanda_model::content::delivery_marker::is_republished;
 use tanda_model::content::due_time::DueTime;
-use tanda_model::keys::hash::{Properties, WHOLE_QUEUE, key_hash};
+use tanda_model::keys::hash::{Properties, WHOLE_QUEUE, key_hash, names_tenant, tenant_hash};
 use tanda_model::{
-    Content, Form, KeyKind, KeyPart, Limits, MissingOrderingKey, Ordering, Overflow, PublishError,
-    PublishItem, idempotency_hash,
+    Content, EngineConfig, Feature, Form, KeyKind, KeyPart, Limits, MissingOrderingKey, Ordering,
+    Overflow, PublishBatch, PublishError, PublishItem, idempotency_hash,
 };
 use tanda_wire::amqp;
 
 use super::Queue;
+use super::options::{ignored_option, is_of_fila};
 use super::retention::limits::PlannedLength;
 use super::retention::reservations::Reservations;
 use super::scripts::parking::NextTry;
@@ -40,6 +41,8 @@ pub(crate) struct Incoming<'a> {
     /// Set if the message is unclassified.
     pub(crate) parked: Option<NewParked>,
     pub(crate) origin: Origin,
+    /// The sender learns of a refusal, so that a refusal loses nothing.
+    pub(crate) is_confirmed: bool,
 }
 
 /// How a message comes to its queue.
@@ -97,6 +100,16 @@ impl<'a> Incoming<'a> {
             transient: item.transient,
             parked: None,
             origin: Origin::Published,
+            is_confirmed: false,
+        }
+    }
+
+    /// A message that a client has just sent.
+    #[inline]
+    pub(crate) fn sent(item: &PublishItem, batch: &'a PublishBatch, attributes: &'a [u8]) -> Self {
+        Self {
+            is_confirmed: batch.confirm && !item.ignores_queues,
+            ..Self::new(item, &batch.data, attributes)
         }
     }
 
@@ -180,9 +193,11 @@ impl<'a> Incoming<'a> {
         }
     }
 
-    #[cold]
-    fn number<T: core::str::FromStr>(&self, header: &str) -> Result<Option<T>, PublishError> {
-        let value = Content::new(self.form, self.content).header(header.as_bytes());
+    pub(super) fn number<T: core::str::FromStr>(
+        &self,
+        header: &str,
+    ) -> Result<Option<T>, PublishError> {
+        let value = Content::new(self.form, self.content).rare_header(header);
         let parsed = value.map(|it| core::str::from_utf8(&it).ok()?.trim().parse().ok());
         parsed
             .map(|it| it.ok_or(PublishError::InvalidHeader))
@@ -218,7 +233,7 @@ fn needs_script(parts: &[KeyPart]) -> bool {
 /// Checks a new message against one queue, and computes its keys there.
 pub(crate) struct Intake<'a> {
     pub(crate) queue: &'a Queue,
-    pub(crate) limits: &'a Limits,
+    pub(crate) config: &'a EngineConfig,
 }
 
 impl Intake<'_> {
@@ -228,11 +243,11 @@ impl Intake<'_> {
     ) -> Result<(MessageKeys, NewParked), PublishError> {
         let mut keys = self.unclassified_message_keys(new)?;
         let mut known = Unclassified::default();
-        let config = &self.queue.settings();
-        if config.dedup_needs_script() {
+        // An imported message is confirmed, so the script must not make it a duplicate.
+        if self.dedup_needs_script(new) && new.origin != Origin::Imported {
             known.dedup = keys.dedup.take();
-            let mut parts = config.dedup_key.iter().flatten();
-            if parts.any(|part| part.kind == KeyKind::IdempotencyKey) {
+            let parts = self.queue.settings().dedup_key.as_deref();
+            if parts.is_none_or(|it| it.iter().any(|part| part.kind == KeyKind::IdempotencyKey)) {
                 known.idempotency_key = new.idempotency_key.into();
             }
         }
@@ -242,6 +257,17 @@ impl Intake<'_> {
             error: String::new(),
         };
         Ok((keys, parked))
+    }
+
+    /// Whether the message's deduplication key depends on the result of `on_enqueue`.
+    pub(crate) fn dedup_needs_script(&self, new: &Incoming<'_>) -> bool {
+        let settings = self.queue.settings();
+        settings.dedup_needs_script()
+            || settings.on_enqueue.is_some()
+                && settings.dedup_key.is_none()
+                && self.queue.definition().separates_tenants()
+                && !new.idempotency_key.is_empty()
+                && !names_tenant(new.idempotency_key)
     }
 
     /// Computes the message's keys; fails if it is too large or lacks a required ordering key.
@@ -270,9 +296,17 @@ impl Intake<'_> {
     pub(crate) fn dedup_of(&self, new: &Incoming<'_>) -> Option<u128> {
         match &self.queue.settings().dedup_key {
             Some(parts) => self.dedup_by_key(parts, new),
-            None if new.idempotency_key.is_empty() => None,
-            None => Some(idempotency_hash(new.idempotency_key)),
+            None => self.dedup_by_default(new),
         }
+    }
+
+    #[inline]
+    fn dedup_by_default(&self, new: &Incoming<'_>) -> Option<u128> {
+        let key = Some(new.idempotency_key).filter(|it| !it.is_empty())?;
+        Some(match self.queue.definition().separates_tenants() {
+            true => tenant_hash(&new.fairness_key_in(self.queue), key),
+            false => idempotency_hash(key),
+        })
     }
 
     /// A consumer's republished delivery has no key, so it is not a duplicate.
@@ -280,7 +314,13 @@ impl Intake<'_> {
     fn dedup_by_key(&self, parts: &[KeyPart], new: &Incoming<'_>) -> Option<u128> {
         let fairness_key = self.fairness_key_for(parts, new);
         let (queue, message) = (&self.queue.identity().name, new.properties(&fairness_key));
-        key_hash(parts, message).filter(|_| !is_republished(queue, parts, message))
+        // A job that lacks a part of the queue's key still has its idempotency key honoured.
+        let by_default = || {
+            self.dedup_by_default(new)
+                .filter(|_| !is_of_fila(self.queue))
+        };
+        let hash = key_hash(parts, message).or_else(by_default);
+        hash.filter(|_| !is_republished(queue, parts, message))
     }
 
     #[inline(never)]
@@ -319,10 +359,10 @@ impl Intake<'_> {
             .all(|part| needs_script(part) || self.group_of(part, new).is_some())
     }
 
-    /// Fails if the message is too large, or comes to an automatic dead-letter queue without a
-    /// binding.
+    /// Fails if the message is too large, comes to an automatic dead-letter queue without a
+    /// binding, or has an option that the queue would ignore.
     pub(crate) fn check_message(&self, new: &Incoming<'_>) -> Result<(), PublishError> {
-        let max = self.limits.message_bytes_max as usize;
+        let max = self.config.limits.message_bytes_max as usize;
         // A dead letter passed this check before its history was added.
         if marks_dead_letter(new.attributes) {
             return Ok(());
@@ -330,6 +370,14 @@ impl Intake<'_> {
         if self.queue.is_dead_letter() && Content::new(new.form, new.content).exchange().is_empty()
         {
             return Err(PublishError::ReservedQueueName);
+        }
+        if new.is_confirmed
+            && let Some(option) = ignored_option(self.queue, new)
+        {
+            return Err(match self.config.supports(Feature::OptionRefusals) {
+                true => PublishError::Ignored(option),
+                false => PublishError::InvalidHeader,
+            });
         }
         if new.content.len() <= max {
             return Ok(());

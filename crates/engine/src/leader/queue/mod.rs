@@ -16,6 +16,7 @@ pub(crate) mod lanes;
 pub(crate) mod leases;
 mod locations;
 pub(crate) mod memory;
+mod options;
 pub(crate) mod ordering;
 pub(crate) mod pages;
 pub(crate) mod policy;

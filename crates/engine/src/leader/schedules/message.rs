@@ -165,6 +165,7 @@ fn incoming<'a>(content: &'a [u8], message: &'a ScheduledMessage) -> Incoming<'a
         attributes: &[],
         key: &message.fairness_key,
         weight: message.weight,
+        is_confirmed: false,
         idempotency_key: &[],
         delay_ms: 0,
         ttl_ms: message.ttl_ms,

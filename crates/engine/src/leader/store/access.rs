@@ -239,7 +239,7 @@ impl QueueStore {
     pub(crate) fn intake(&self, index: QueueIndex) -> Intake<'_> {
         Intake {
             queue: self.state.queues.at(index),
-            limits: &self.config.limits,
+            config: &self.config,
         }
     }
 

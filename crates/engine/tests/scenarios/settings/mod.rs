@@ -25,6 +25,7 @@ mod ledger;
 mod lifetimes;
 mod messages;
 mod move_sizes;
+mod options;
 mod outcomes;
 mod pools;
 mod presets;
@@ -35,6 +36,7 @@ mod retry_delays;
 mod schedules;
 mod stuck_overflow;
 mod tenant_keys;
+mod tenant_pauses;
 mod tenant_shares;
 mod throttle_conflicts;
 mod times;
@@ -194,6 +196,14 @@ impl Broker {
             _ => None,
         });
         self.told(&name, result.unwrap())
+    }
+
+    /// Publishes for a sender that would not learn of a refusal.
+    fn offer_unconfirmed(&mut self, message: Msg) {
+        let mut batch = batch(&[message]);
+        batch.confirm = false;
+        let reply = build::reply_to(CLIENT, self.h.token());
+        self.complete(Request::Queue(reply, QueueRequest::Publish(batch)));
     }
 
     /// Gets the next message, settles it, and returns its name.

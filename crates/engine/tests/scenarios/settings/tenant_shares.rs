@@ -64,7 +64,7 @@ fn a_flood_drops_only_its_own_messages_wherever_they_wait() {
 }
 
 #[test]
-fn a_due_header_delays_by_the_wall_clock_and_never_refuses() {
+fn a_due_header_delays_by_the_wall_clock() {
     let mut b = Broker::with_settings("due-header=eta max-attempts=1 dead-letter-queue=true");
     // The wall clock reads 2027-01-15T08:00:00Z.
     let offset = WallOffset(1_800_000_000_000 - b.now().0.cast_signed());
@@ -77,13 +77,19 @@ fn a_due_header_delays_by_the_wall_clock_and_never_refuses() {
         eta("past", "2020-01-01T00:00:00Z"),
         eta("empty", ""),
         eta("local", "2027-01-15T08:00:02"),
-        eta("words", "tomorrow"),
         eta("seconds", "1800000002"),
     ]);
-    assert_eq!(b.take_all("jobs"), "past empty words seconds");
-    assert_eq!(b.work().stats.invalid_due_headers, 2);
+    assert_eq!(b.offer(eta("words", "tomorrow")), "Ignored(DueTime)");
+    b.offer_unconfirmed(eta("words", "tomorrow"));
+    assert_eq!(b.take_all("jobs"), "past empty words");
+    assert_eq!(b.work().stats.invalid_due_headers, 1);
     b.restart(1_000);
-    for (ms, expected) in [(0, ""), (1, "iso"), (999, "ms local"), (1_000, "delayed")] {
+    for (ms, expected) in [
+        (0, ""),
+        (1, "iso"),
+        (999, "ms local seconds"),
+        (1_000, "delayed"),
+    ] {
         b.advance(ms);
         assert_eq!(b.take_all("jobs"), expected);
     }

@@ -195,17 +195,6 @@ impl QueueComparison<'_> {
     }
 
     fn warn(&mut self, entry: &str, current: &QueueDefinition, wanted: &QueueDefinition) {
-        for setting in [Setting::PriorityHeader, Setting::TtlHeader] {
-            if let Some(header) = current.values.get(setting).and_then(SettingValue::as_text)
-                && header.starts_with("tanda-")
-                && !wanted.values.has(setting)
-            {
-                self.difference.report.warnings.push(format!(
-                    "{entry} will ignore the SDKs' header {header:?}; to keep it, set {:?}",
-                    setting.name()
-                ));
-            }
-        }
         // An update changes settings, and not the stored arguments.
         let old = arguments::decode(&current.args);
         for (key, value) in arguments::decode(&wanted.args)

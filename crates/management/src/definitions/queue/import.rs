@@ -123,7 +123,7 @@ impl<T: Admin> QueueImport<'_, T> {
             vhost: self.vhost,
             ..fila.spec.clone()
         };
-        let Err(error) = self.target.ask(admin_call::CreateQueue { spec }).await? else {
+        let Err(error) = self.target.ask(ImportQueue::of(spec)).await? else {
             return Ok(Ok(()));
         };
         // Another node may just have created the queue from the same file.

@@ -31,6 +31,7 @@ mod scripts;
 mod store;
 mod tenant;
 mod tenant_list;
+mod tenant_pause;
 mod throttle_limits;
 mod throttles;
 pub(crate) mod ui;
@@ -77,6 +78,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     store::routes,
     tenant::routes,
     tenant_list::routes,
+    tenant_pause::routes,
     throttle_limits::routes,
     throttles::routes,
     routing::routes,

@@ -6,9 +6,10 @@ use axum::extract::{Path, RawQuery};
 use tanda_api::job_batch::JobBatch;
 use tanda_api::tenant::{RunningMessage, Tenant, TenantControls, TenantQueue};
 use tanda_model::{
-    Millis, Permission, VhostId,
+    Feature, Millis, Permission, VhostId,
     manage::{
         job_batches::{JobBatchState, ListJobBatches},
+        policy::ShowTenantPause,
         schedules::{ListSchedules, PAGE_SCHEDULES_MAX},
         tenant::{NAMED_MAX, TenantSample},
     },
@@ -79,6 +80,13 @@ async fn show(
         false => Vec::new(),
     };
     let vhost = scan.vhost;
+    let has_pauses = Feature::TenantPauses.is_in(state.client.cluster_version());
+    let key = path.key.clone();
+    let pause = match has_pauses {
+        true => state.client.ask(ShowTenantPause { vhost, key }).await?,
+        false => None,
+    };
+    let may_pause = has_pauses && auth.principal.can_set_policies(Some(&scan.vhost_name));
     let now = state.clock.wall_now();
     let tenant = blocking::run(move || {
         let describer = Describer {
@@ -97,6 +105,8 @@ async fn show(
             queues: listed.map(|it| describer.describe(it)).collect(),
             vhost: scan.vhost_name,
             key: path.key,
+            pause: pause.map(|it| describe_pause(it, now)),
+            may_pause,
             throttle_limits,
             unavailable_queues: scan.unavailable,
         }

@@ -22,7 +22,7 @@ pub(crate) const PATHS: [&str; 2] = [
 
 #[derive(Deserialize)]
 pub(crate) struct TenantPath {
-    vhost: Option<String>,
+    pub(crate) vhost: Option<String>,
     pub(crate) key: String,
     pub(crate) idempotency_key: Option<String>,
 }

@@ -73,7 +73,7 @@ impl Outgoing<'_> {
         let mut items = vec![PublishItem {
             target,
             delay_ms: self.delay_ms,
-            counts_only_watches: true,
+            ignores_queues: true,
             ..item.map_err(|error| refused(&error))?
         }];
         run.link.limit_rate(&mut items)?;

@@ -1,11 +1,12 @@
 //! `queue.*` and `server.info`: the engine requests and the encoding of their replies.
 
 use bytes::Bytes;
+use tanda_model::manage::settings::ImportQueue;
 use tanda_model::{
-    AdminReply, AdminRequest, CreateQueueError, DeleteQueueError, DeliveryBatch, DeliveryItem,
-    Form, GetError, Got, KeyKind, MessageId, PublishError, PublishResult, PublishTarget,
-    QueueCounts, QueueDetails, QueueEvent, QueueId, QueueNotFound, QueueRequest, QueueSpec,
-    RedriveError, Redriven, Request, SettleError, VhostCounts, VhostId,
+    AdminCall, AdminReply, AdminRequest, CreateQueueError, DeleteQueueError, DeliveryBatch,
+    DeliveryItem, Form, GetError, Got, KeyKind, MessageId, PublishError, PublishResult,
+    PublishTarget, QueueCounts, QueueDetails, QueueEvent, QueueId, QueueNotFound, QueueRequest,
+    QueueSpec, RedriveError, Redriven, Request, SettleError, VhostCounts, VhostId,
 };
 use tanda_wire::amaquet::command::TextFields;
 use tanda_wire::amaquet::{Opcode, Payload};
@@ -101,7 +102,7 @@ impl Peer {
 
 fn create_one(command: &str, spec: QueueSpec) {
     let mut peer = Peer::open();
-    let token = peer.ask_admin(command, &AdminRequest::CreateQueue(Box::new(spec)));
+    let token = peer.ask_admin(command, &ImportQueue::of(spec).into_request());
     let created = AdminReply::Created(Ok("q1".to_owned()));
     assert_eq!(peer.answer(token, created), [ok(r#"{"queue":"a"}"#)]);
 }
@@ -193,7 +194,7 @@ fn queue_creation_errors_are_reported() {
             name: "a".to_owned(),
             ..QueueSpec::default()
         };
-        let request = AdminRequest::CreateQueue(Box::new(spec));
+        let request = ImportQueue::of(spec).into_request();
         let token = peer.ask_admin(r#"{"command":"queue.create","queue":"a"}"#, &request);
         let told = peer.answer(token, AdminReply::Created(Err(error)));
         assert_eq!(told, [failed(code, text)]);

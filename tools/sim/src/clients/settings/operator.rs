@@ -6,6 +6,7 @@ use tanda_model::manage::messages::{
     Action, ForcedStep, ForgettingPurge, ForgettingStep, OnMessage, RemovalProgress, RemovalStep,
     Selector,
 };
+use tanda_model::manage::policy::PauseTenant;
 use tanda_model::{AdminCall, AdminReply, AdminRequest, MessageId, VhostId};
 
 use super::connection::Pending;
@@ -122,7 +123,14 @@ impl JobOperator {
             5 | 6 => ControlChange::Limit(number),
             _ => ControlChange::Weight(number),
         };
-        control(queue, key, change)
+        match (key, change) {
+            (Some(key), ControlChange::Pause(Some(ms)))
+                if ms % 2 == 0 && !queue.ends_with(".dlq") =>
+            {
+                pause_in_vhost(queue, key, ms)
+            }
+            _ => control(queue, key, change),
+        }
     }
 
     fn on_message(&mut self, target: Target, is_delayed: bool) -> Step {
@@ -189,6 +197,27 @@ impl JobOperator {
             request,
         )
     }
+}
+
+/// The pause also reaches the other families, so it ends by itself, and has a key that gets no
+/// other control.
+fn pause_in_vhost(queue: String, like: &str, ms: u64) -> Step {
+    let key = if like.starts_with("script") {
+        "script-1"
+    } else {
+        "2"
+    };
+    let request = PauseTenant {
+        vhost: VhostId::DEFAULT,
+        key: key.to_owned(),
+        duration_ms: Some(ms),
+    };
+    let entry = JobRequest::Control {
+        queue,
+        key: Some(key.to_owned()),
+        change: ControlChange::Pause(Some(ms)),
+    };
+    Step::Call(entry, request.into_request())
 }
 
 fn control(queue: String, key: Option<&str>, change: ControlChange) -> Step {
@@ -297,7 +326,8 @@ pub(super) fn on_reply(
             *progress = Some(report);
         }
         JobRequest::Control { .. } | JobRequest::Settle { .. } => {
-            let result = SetControl::from_reply(reply);
+            let result =
+                PauseTenant::from_reply(reply.clone()).or_else(|| SetControl::from_reply(reply));
             ensure(result == Some(Ok(())), protocol::NAME, || {
                 format!("{call:?} was answered with {result:?}")
             })?;

@@ -102,7 +102,13 @@ pub(crate) fn headers(random: &mut Random, tag: u64, now: Millis) -> Vec<(&'stat
 
 /// A value of [`DUE_HEADER`], with its time if it is valid.
 pub(crate) fn due_header(random: &mut Random, now: Millis) -> (String, Option<Millis>) {
-    const INVALID: [&str; 5] = ["", "null", "soon", "2100-13-01T00:00:00", "4102444800"];
+    const INVALID: [&str; 5] = [
+        "",
+        "null",
+        "soon",
+        "2100-13-01T00:00:00",
+        "4102444800000000",
+    ];
     const ZONES: [(&str, u64); 5] = [
         ("Z", 0),
         ("", 0),

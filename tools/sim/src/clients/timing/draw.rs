@@ -104,6 +104,8 @@ pub(super) fn publish(
             fairness_key: append(&mut data, message.key),
             delay_ms: message.delay_ms,
             transient: is_transient,
+            // Otherwise an invalid due time is refused.
+            ignores_queues: true,
             ..PublishItem::default()
         }
     });

@@ -1,5 +1,6 @@
 //! An ID or an idempotency key selects its message, wherever that waits, and no other.
 
+use tanda_model::keys::hash::names_tenant;
 use tanda_model::manage::browse::MessageState;
 use tanda_model::manage::messages::{Action, MessageReport, OnMessage, Selector};
 use tanda_model::settings::Setting;
@@ -48,7 +49,18 @@ pub(crate) fn when_listed(
     let key = tag_of(message)
         .and_then(idempotency_key)
         .filter(|_| is_indexed);
-    let selector = key.map_or(Selector::Id(message.id), Selector::IdempotencyKey);
+    let separates_tenants = listing.settings.definition.separates_tenants();
+    let selector = match key {
+        Some(key) if names_tenant(key.as_bytes()) || !separates_tenants => {
+            Selector::IdempotencyKey(key)
+        }
+        // A parked message has no tenant yet.
+        Some(idempotency_key) if message.state != MessageState::Parked => Selector::Keys {
+            fairness_key: message.fairness_key.clone(),
+            idempotency_key,
+        },
+        Some(_) | None => Selector::Id(message.id),
+    };
     let request = OnMessage {
         vhost: VhostId::DEFAULT,
         name,

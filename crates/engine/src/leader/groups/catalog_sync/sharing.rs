@@ -100,13 +100,15 @@ impl Sharing {
 /// policy counts too, because it may repeat one whose reply was lost.
 pub(crate) fn is_shared_change(reply: &AdminReply) -> bool {
     use policy::Reply::{
-        ClearPolicy, SetPolicies, SetPolicy, SetThrottleOverride, SetVhostMetadata,
+        ClearPolicy, PauseTenant, ResumeTenant, SetPolicies, SetPolicy, SetThrottleOverride,
+        SetVhostMetadata,
     };
     if let AdminReply::Manage(reply) = reply {
         return matches!(
             **reply,
             manage::Reply::Policy(SetPolicy(Ok(_)) | ClearPolicy(_) | SetVhostMetadata(Ok(())))
                 | manage::Reply::Policy(SetPolicies(Ok(_)) | SetThrottleOverride(Ok(_)))
+                | manage::Reply::Policy(PauseTenant(Ok(())) | ResumeTenant(()))
                 | manage::Reply::Quotas(quotas::Reply::ChangeQuota(Ok(_)))
         );
     }

@@ -49,6 +49,7 @@ impl TenantLimits<'_> {
         let (queue, settings) = (self.0, self.0.settings());
         (settings.max_key_in_flight.or(settings.key_in_flight_cap)).is_some()
             || (queue.controls.as_ref()).is_some_and(|it| !it.keys.is_empty())
+            || queue.vhost_pauses().is_some()
             || (queue.tenants.as_ref()).is_some_and(|it| !it.cooldowns.is_empty())
     }
 

@@ -15,6 +15,7 @@ mod job_times;
 mod lease_counts;
 mod limits;
 mod order;
+mod pauses;
 mod ranking;
 mod rules;
 pub(crate) mod shared_buffers;
@@ -41,6 +42,7 @@ use self::worker::End;
 use super::Queue;
 use super::lanes::{Lane, Lanes};
 use super::leases::Lease;
+use crate::leader::policy::pauses::SharedPauses;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Location, Slot};
 
@@ -63,6 +65,7 @@ pub(crate) struct Tenants {
     has_held_back: bool,
     ranking: Option<Box<Ranking>>,
     pub(crate) cooldowns: Cooldowns,
+    vhost_pauses: Option<SharedPauses>,
 }
 
 impl Tenants {
@@ -236,7 +239,8 @@ impl TenantGate<'_> {
         }
         let settings = self.0.settings();
         let limit = settings.max_in_flight.or(settings.max_key_in_flight);
-        if limit.is_some() || settings.cooldown.is_some() || self.0.controls.is_some() {
+        let is_controlled = self.0.controls.is_some() || self.0.vhost_pauses().is_some();
+        if limit.is_some() || settings.cooldown.is_some() || is_controlled {
             self.start();
         } else if rules.is_none() {
             self.0.tenants.take_if(|it| it.cooldowns.is_empty());
@@ -364,7 +368,8 @@ impl TenantGate<'_> {
         let Some(tenants) = queue.tenants.as_deref_mut().filter(|_| !may_deliver) else {
             return Verdict::Deliver;
         };
-        if queue.state.control(Some(key)).pause.is_none() {
+        let is_paused = (tenants.vhost_pauses.as_ref()).is_some_and(|it| it.contains_key(key));
+        if !is_paused && queue.state.control(Some(key)).pause.is_none() {
             tenants.has_held_back = true;
         } else if let Some(ranking) = &mut tenants.ranking {
             ranking.leave(lane, Standing::Idle);

@@ -151,6 +151,7 @@ pub(super) fn refusal(
         Storage => Ok("the broker is out of memory or storage; `tanda health` names the resource"),
         Limited(limit) => Ok(outcome.reasons.of_limit(limit)),
         PublishError::InvalidHeader => Ok(PublishError::INVALID_HEADER),
+        PublishError::Ignored(option) => Ok(option.refusal()),
         PublishError::OrderingKeyMissing => {
             Ok("a message lacks the queue's ordering key; set missing-ordering-key to unordered")
         }

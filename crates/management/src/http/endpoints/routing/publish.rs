@@ -124,6 +124,7 @@ pub(super) fn publish_problem(error: PublishError, exchange: &str, reasons: &Rea
             "a target queue is at its maximum length and rejected the message"
         }
         PublishError::InvalidHeader => PublishError::INVALID_HEADER,
+        PublishError::Ignored(option) => option.refusal(),
         PublishError::OrderingKeyMissing => "the message lacks a target queue's ordering key",
         PublishError::TooLarge => "the message is too large for this many target queues",
         PublishError::ScriptFailed => "a target queue's on_enqueue script failed",

@@ -70,7 +70,8 @@ impl PurposeGuess<'_> {
         }
         // A peek visits the whole queue, so it is the last resort.
         let has_expired = self.queue.counts.expired > 0;
-        if has_expired || has(Setting::MessageTtl) || has(Setting::TtlHeader) {
+        if has_expired || has(Setting::MessageTtl) || settings::is_given(report, Setting::TtlHeader)
+        {
             return Some(true);
         }
         let request = Peek {

@@ -18,6 +18,7 @@ use axum::{
 use tanda_api::message::{MessageDetails, MessageEvent, MessageHistory};
 use tanda_model::{
     MessageId, Permission,
+    keys::hash::names_tenant,
     manage::messages::{Action, EventKind, HistoryEvent, MessageReport},
 };
 
@@ -236,6 +237,15 @@ impl<'a> MessageRequest<'a> {
     }
 
     fn not_found(&self, hint: &str) -> Problem {
+        let hint = match &self.options.identifier {
+            Identifier::IdempotencyKey(key) if !names_tenant(key.as_bytes()) => {
+                format!("{hint}; if the job has a tenant, pass that too (--tenant)")
+            }
+            Identifier::IdempotencyKey(_)
+            | Identifier::Id(_)
+            | Identifier::Keys { .. }
+            | Identifier::Property(_) => hint.to_owned(),
+        };
         let message = format!(
             "the queue {:?} has no {}",
             self.queue.name, self.options.identifier

@@ -7,7 +7,7 @@ use tanda_api::{
     settings::{EffectiveSetting, SettingSource, SettingSpec, SettingTable, SettingType, Settings},
 };
 use tanda_model::{
-    Defaults, MissingOrderingKey, Ordering, QueueKind, VhostId,
+    Defaults, KeyKind, KeyPart, MissingOrderingKey, Ordering, QueueKind, VhostId,
     admin::admin_call,
     manage::{monitor::QueueSample, settings::SettingsReport},
     settings::{
@@ -130,7 +130,12 @@ pub(super) async fn of_queue(
         let dedup_need = dedup_need.filter(|_| *setting == Setting::DedupKey);
         let need = dedup_need.map(DedupNeed::text);
         let effective = EffectiveSetting {
-            value: written(value.as_ref()),
+            value: written(
+                value
+                    .clone()
+                    .or_else(|| implied(&report, *setting))
+                    .as_ref(),
+            ),
             meaning: value
                 .as_ref()
                 .and_then(|it| KeyValue(*setting, it).meaning()),
@@ -167,6 +172,17 @@ pub(super) async fn of_queue(
     };
     filter.hide_in_settings(&mut settings);
     Ok(Json(settings))
+}
+
+/// A queue whose tenants share their idempotency keys behaves as if it had this `dedup-key`.
+fn implied(report: &SettingsReport, setting: Setting) -> Option<SettingValue> {
+    let queue = &report.definition;
+    let part = KeyPart {
+        kind: KeyKind::IdempotencyKey,
+        name: String::new(),
+    };
+    (setting == Setting::DedupKey && !queue.separates_tenants() && !queue.is_dead_letter_queue)
+        .then(|| SettingValue::of_key(&[part]))
 }
 
 /// Empty if the search fails.

@@ -1,0 +1,60 @@
+//! Combines the pauses of a queue's keys with those of its virtual host.
+
+use std::sync::Arc;
+
+use super::TenantGate;
+use crate::leader::policy::pauses::SharedPauses;
+use crate::leader::queue::Queue;
+use crate::record::control::{Control, Pause};
+
+impl Queue {
+    /// The control in effect. `state.control` has only the queue's own.
+    #[inline]
+    pub(crate) fn control(&self, key: Option<&str>) -> Control {
+        let mut control = self.state.control(key);
+        if let Some(pause) = key.and_then(|it| self.vhost_pause(it)) {
+            control.pause = Some(pause.joined(control.pause));
+        }
+        control
+    }
+
+    #[inline]
+    pub(crate) fn vhost_pauses(&self) -> Option<&SharedPauses> {
+        self.tenants.as_ref()?.vhost_pauses.as_ref()
+    }
+
+    #[inline]
+    pub(crate) fn vhost_pause(&self, key: &str) -> Option<Pause> {
+        self.vhost_pauses()?.get(key).copied()
+    }
+
+    /// Adds the work to `spent`.
+    pub(crate) fn count_paused_keys(&self, spent: &mut usize) -> usize {
+        let own = self.controls.iter().flat_map(|it| &it.keys);
+        let own = own.inspect(|_| *spent += 1);
+        let own = own.filter(|(key, it)| it.pause.is_some() && self.vhost_pause(key).is_none());
+        own.count() + self.vhost_pauses().map_or(0, |it| it.len())
+    }
+}
+
+impl TenantGate<'_> {
+    /// Returns whether they have changed. Call [`Self::follow_changes`] if so.
+    pub(crate) fn set_vhost_pauses(&mut self, new: Option<&SharedPauses>) -> bool {
+        let is_skipped = self.0.is_dead_letter() || self.0.definition().exclusive;
+        let new = new.filter(|_| !is_skipped);
+        if self.0.vhost_pauses().map(Arc::as_ptr) == new.map(Arc::as_ptr) {
+            return false;
+        }
+        let old = core::mem::replace(&mut self.start().vhost_pauses, new.cloned());
+        // The scheduler notices a pause only while the queue has a consumer.
+        let (queue, old) = (&mut *self.0, old.unwrap_or_default());
+        let was_paused = |lane: &u32| old.contains_key(&*queue.state.keys.at(*lane).name);
+        let (lanes, _) = queue.lanes.some(0, u32::MAX);
+        for lane in Vec::from_iter(lanes.map(|it| it.0).filter(was_paused)) {
+            if queue.lanes.has_ready_in(lane) {
+                queue.lanes.set_held_back(lane);
+            }
+        }
+        true
+    }
+}
