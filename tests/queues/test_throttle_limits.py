@@ -231,7 +231,8 @@ def test_an_override_needs_the_permission_to_set_policies(start_broker: Start) -
     broker.tanda("vhost", "create", "shop")
     body = {"bucket": ["acme"], "limits": [hourly(2)]}
     for user, tags, configure, sets, lists in [
-        ("owner", "policymaker", "^api$", 200, 200),
+        ("owner", "policymaker", "^(api|jobs)$", 200, 200),
+        ("namer", "policymaker", "^api$", 403, 200),
         ("other", "policymaker", "^jobs$", 403, 200),
         ("monitor", "monitoring", ".*", 403, 200),
         ("worker", "management", ".*", 403, 403),

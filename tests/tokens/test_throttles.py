@@ -1,9 +1,10 @@
-"""With `throttles.require_permission`, every way to name a throttle needs the permission."""
+"""Who may name a throttle, by default and with `throttles.require_permission`."""
 
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from functools import partial
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
@@ -169,10 +170,68 @@ def test_fila_audits_the_denial(restricted: Broker) -> None:
     until(is_logged, "the denial is logged")
 
 
-def test_any_name_is_allowed_by_default(broker: Broker) -> None:
+def test_by_default_a_login_with_grants_on_all_queues_uses_any_name(broker: Broker) -> None:
     login = log_in(broker, "token")
     for use in PATHS.values():
         use(login, own_queue(broker), "api")
+
+
+def confined(broker: Broker, kind: str, configure: str) -> Login:
+    """The login may read the queues that start with `own`, and configure one name."""
+    if kind == "key":
+        return Login(broker, "", broker.create_api_key("consume:own*", f"admin:{configure}")["key"])
+    if kind == "token":
+        return Login(broker, "", token(f"read:*/own* configure:*/{configure} tag:policymaker"))
+    administrator, user = Login(broker, "", ADMIN_KEY), unique()
+    administrator.http("PUT", f"users/{user}", {"password": "secret", "tags": "policymaker"})
+    permissions = {"configure": f"^{configure}$", "write": "", "read": "^own"}
+    administrator.http("PUT", f"permissions/%2F/{user}", permissions)
+    return Login(broker, user, "secret")
+
+
+def throttled_queue(broker: Broker, prefix: str, throttle: str) -> str:
+    name = f"{prefix}-{unique()}"
+    broker.api("POST", f"queues/{name}/settings", {"throttles": throttles(throttle)[1:]})
+    return name
+
+
+CONSUMERS = [it for it in CASES if "consumer" in it[1] or "fila" in it[1]]
+
+
+@pytest.mark.parametrize(("kind", "path"), CONSUMERS)
+def test_a_consumer_limits_only_queues_with_a_grant(broker: Broker, kind: str, path: str) -> None:
+    name, queue = f"api-{unique()}", own_queue(broker)
+    throttled_queue(broker, "own", name)
+    login = confined(broker, kind, "nothing")
+    PATHS[path](login, queue, name)
+    foreign = throttled_queue(broker, "foreign", name)
+    with pytest.raises(Refused, match=f"throttle .{{1,4}}{name}.*no grant") as refusal:
+        PATHS[path](login, queue, name)
+    assert foreign not in str(refusal.value)
+    PATHS[path](confined(broker, kind, name), queue, name)
+
+
+def test_a_grant_does_not_cover_a_namesake_in_another_virtual_host(tmp_path: Path) -> None:
+    with running(tmp_path, AUTHENTICATION, "--throttles-broker-wide") as broker:
+        login, queue = confined(broker, "key", "nothing"), own_queue(broker)
+        administrator = Login(broker, "", ADMIN_KEY)
+        administrator.http("PUT", "vhosts/other", {})
+        body = {"durable": True, "arguments": {"x-throttles": throttles("api")[1:]}}
+        administrator.http("PUT", f"queues/other/{queue}", body)
+        with pytest.raises(Refused, match="no grant"):
+            over_fila(login, queue, "api")
+
+
+def test_an_override_needs_configure_on_every_queue(broker: Broker) -> None:
+    name = f"api-{unique()}"
+    login = confined(broker, "user", throttled_queue(broker, "own", name))
+    limits = [{"max_deliveries": 1, "window_ms": 1000}]
+    override = partial(login.http, "PUT", f"tanda/throttles/{name}/limits")
+    override({"bucket": [], "limits": limits})
+    throttled_queue(broker, "own", name)
+    for changed in (limits, []):
+        with pytest.raises(Refused, match=r"403.*every queue"):
+            override({"bucket": [], "limits": changed})
 
 
 def test_a_queue_keeps_a_throttle_that_its_user_may_not_name(restricted: Broker) -> None:

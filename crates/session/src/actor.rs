@@ -93,11 +93,24 @@ impl Actor {
 
     /// Whether lists show the queue.
     pub(crate) fn may_touch(&self, queue: &str) -> bool {
+        let is_monitor = |it: &dyn Identity| it.role() >= Role::Monitoring;
+        self.user().or_else(|| self.token()).is_some_and(is_monitor) || self.has_grant_on(queue)
+    }
+
+    /// Whether the actor has the configure permission on a name.
+    #[must_use]
+    pub fn may_configure(&self, name: &str) -> bool {
+        self.may(Permission::Admin, name)
+    }
+
+    /// Whether the actor has any permission on a queue. The tag `monitoring` is none.
+    #[must_use]
+    pub fn has_grant_on(&self, queue: &str) -> bool {
         match self {
             Self::Caller(caller) => caller.may_touch(queue),
             Self::User(identity, vhost) | Self::Token(identity, vhost, _) => {
                 let may = |it: Permission| identity.may(it.into(), vhost, queue);
-                identity.role() >= Role::Monitoring || Permission::ALL.into_iter().any(may)
+                Permission::ALL.into_iter().any(may)
             }
         }
     }
@@ -167,12 +180,9 @@ impl Actor {
         self.as_caller()?.bound_vhost()
     }
 
-    pub(crate) fn audit_event(
-        &self,
-        action: &str,
-        object: &str,
-        outcome: AuditOutcome,
-    ) -> AuditEvent {
+    /// An audit record of the actor's request.
+    #[must_use]
+    pub fn audit_event(&self, action: &str, object: &str, outcome: AuditOutcome) -> AuditEvent {
         AuditEvent::new(self.key(), action, object, outcome).by_user(self.user_name())
     }
 }

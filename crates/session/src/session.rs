@@ -16,6 +16,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use tanda_model::{ApiKeyTable, ClusterView, Event, Millis, Request, VhostId, WallOffset};
 
+use crate::Actor;
 use crate::audit::AuditEvent;
 use crate::login::{Identity, Login, LoginError};
 use crate::quota::Ledger;
@@ -161,6 +162,9 @@ pub trait Session {
     /// Takes the pending audit events, oldest first. Call it after every other method, because only
     /// a few denials are kept.
     fn take_audit(&mut self) -> Vec<AuditEvent>;
+
+    /// The principal of the session's subscriptions; `None` if they cannot have throttles.
+    fn subscriber(&mut self) -> Option<Actor>;
 
     /// Takes a login to verify off this task. Report the result with [`Session::on_login`]. At most
     /// one is pending.

@@ -6,6 +6,7 @@
 
 mod connection;
 mod consumer;
+mod throttle_queues;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -21,7 +22,7 @@ use tokio::{
 };
 
 use self::connection::LocalConnection;
-pub use self::consumer::LocalConsumer;
+pub use self::{consumer::LocalConsumer, throttle_queues::ThrottleQueues};
 use crate::{clock::Clock, shard::Shard};
 
 /// Maximum number of requests in flight. Others wait, in order of arrival.

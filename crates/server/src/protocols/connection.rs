@@ -12,6 +12,7 @@
 
 mod authorization;
 mod broadcasts;
+mod requests;
 mod waiting;
 
 use std::{io, pin::Pin, sync::Arc, time::Duration};
@@ -44,6 +45,7 @@ use super::{
     protocol::{Protocol, ProtocolService},
     registration::Registration,
     stream::Stream,
+    throttle_check::ThrottleChecks,
 };
 
 /// How often a peer that is blocked by an alarm is checked for a disconnect.
@@ -68,7 +70,7 @@ pub(super) struct Connection<P: Protocol> {
     login: LoginCheck,
     /// The peer's identity, once it has logged in.
     admitted: Option<Authenticated>,
-    /// Whether authentication was on when the connection was accepted.
+    /// Whether authentication was on when the connection last checked.
     authentication: Authentication,
     /// The login is that of an HTTP request.
     is_upgraded: bool,
@@ -83,9 +85,12 @@ pub(super) struct Connection<P: Protocol> {
     lease_guard: LeaseGuard,
     /// When the peer is probed next; `None` unless an alarm blocks it.
     probe_at: Option<Instant>,
-    /// Reused buffers; empty between rounds.
+    /// A reused buffer; empty between rounds.
     events: Vec<Event>,
+    /// Empty between rounds, except while throttles are checked. All requests then wait, to stay in
+    /// order, and the socket is not read.
     requests: Vec<Request>,
+    throttle_checks: ThrottleChecks,
     /// `input` may hold complete frames that the session had no capacity for.
     undecoded: bool,
     /// The session has been notified of the shutdown.
@@ -153,6 +158,7 @@ impl<P: Protocol> Connection<P> {
             probe_at: None,
             events: Vec::new(),
             requests: Vec::new(),
+            throttle_checks: ThrottleChecks::default(),
             undecoded: false,
             stopping: false,
             ended: false,
@@ -165,7 +171,7 @@ impl<P: Protocol> Connection<P> {
         let end = self.serve(timer.as_mut()).await;
         self.session.close();
         self.presence.leave();
-        self.send_requests();
+        self.send_last_requests();
         if matches!(end, End::Finished) {
             // A connection that only waits for its peer can be evicted.
             self.handshake_done = None;
@@ -213,6 +219,9 @@ impl<P: Protocol> Connection<P> {
         if let Some(answer) = woken.login {
             self.on_login(now, answer);
         }
+        if let Some(result) = woken.throttles {
+            self.on_throttles_checked(now, result);
+        }
         if woken.socket {
             self.on_socket(now).await?;
         }
@@ -222,9 +231,13 @@ impl<P: Protocol> Connection<P> {
         Ok(())
     }
 
+    fn wants_read(&self) -> bool {
+        self.session.wants_read() && !self.ended && !self.throttle_checks.is_pending()
+    }
+
     /// Reads if the session wants input. Every round attempts a write anyway.
     async fn on_socket(&mut self, now: Millis) -> io::Result<()> {
-        if !self.session.wants_read() || self.ended {
+        if !self.wants_read() {
             return Ok(());
         }
         let announced = self.session.announced_bytes(self.input.bytes());
@@ -378,33 +391,6 @@ impl<P: Protocol> Connection<P> {
             if !sent && !wrote && !decodes {
                 return Ok(());
             }
-        }
-    }
-
-    /// Sends the session's requests as one batch, and returns rejected ones to the session. Returns
-    /// whether there were any.
-    fn send_requests(&mut self) -> bool {
-        while let Some(request) = self.session.next_request() {
-            self.note(&request);
-            self.requests.push(request);
-        }
-        if self.requests.is_empty() {
-            return false;
-        }
-        self.service.shard.try_send_gathered(&mut self.requests);
-        for request in self.requests.drain(..) {
-            self.session.on_refused(request);
-        }
-        true
-    }
-
-    /// Tracks whether the shard knows the connection. The shard must have the mailbox before the
-    /// first request.
-    fn note(&mut self, request: &Request) {
-        self.lease_guard.on_request(request);
-        if self.registration.note(request, &self.mailbox) {
-            self.handshake_done.get_or_insert_with(|| self.slot.begin());
-            self.stream.on_handshake_done();
         }
     }
 

@@ -18,6 +18,7 @@ mod protocol;
 mod registration;
 mod session_configs;
 mod stream;
+mod throttle_check;
 mod upgrade;
 mod web_socket;
 

@@ -4,6 +4,7 @@ use std::{fmt, ops::Deref, sync::Arc, time::Duration};
 
 use tanda_model::{ConnId, Millis};
 use tanda_runtime::{
+    client::LocalClient,
     clock::Clock,
     listen::{ConnectionSlot, Service, Socket},
     login::{audit::Audit, users::Authenticator},
@@ -31,6 +32,8 @@ pub(crate) trait Protocol: fmt::Debug + Send + Sync + 'static {
 #[derive(Clone, Debug)]
 pub(crate) struct SharedContext {
     pub(crate) shard: Shard,
+    pub(crate) client: LocalClient,
+    pub(crate) has_broker_wide_throttles: bool,
     pub(crate) clock: Clock,
     /// How long a connection may stall in the middle of a frame.
     pub(crate) frame_timeout: Duration,

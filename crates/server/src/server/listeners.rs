@@ -244,6 +244,8 @@ impl ListenerDeps {
     fn shared_context(&self) -> SharedContext {
         SharedContext {
             shard: self.shard.clone(),
+            client: self.client.clone(),
+            has_broker_wide_throttles: self.config.throttles_broker_wide,
             clock: self.clock.clone(),
             frame_timeout: self.config.limits_frame_timeout,
             memory: protocols::ConnectionMemory::new(

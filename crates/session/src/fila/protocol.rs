@@ -81,6 +81,10 @@ impl Protocol for Fila {
         false
     }
 
+    fn subscriber(link: &mut Link) -> Option<Actor> {
+        Some(link.protocol.caller.clone())
+    }
+
     fn on_user_changed(link: &mut Link, identity: &Arc<dyn Identity>) {
         link.protocol.caller.renew(identity);
         link.end_forbidden_subscriptions();

@@ -27,7 +27,7 @@ use crate::audit::AuditEvent;
 use crate::login::{Identity, Login, LoginResult};
 use crate::quota::Ledger;
 use crate::status::{Status, Summary};
-use crate::{Buffers, Session, Work, earlier};
+use crate::{Actor, Buffers, Session, Work, earlier};
 pub(crate) use access::{Access, KeyAccess, UserAccess};
 pub(crate) use link::{Limits, Link};
 pub(crate) use protocol::{PeerTimer, Protocol};
@@ -240,7 +240,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     }
 
     fn close(&mut self) {
-        self.send_rest();
+        self.state.send_rest(&mut self.link);
         self.state = State::Gone;
         P::close(&mut self.link);
         self.link.disconnect();
@@ -279,6 +279,10 @@ impl<P: Protocol> Session for Lifecycle<P> {
         self.link.set_now(now);
         P::on_cluster(&mut self.link, view);
         self.after_output();
+    }
+
+    fn subscriber(&mut self) -> Option<Actor> {
+        P::subscriber(&mut self.link)
     }
 
     fn take_login(&mut self) -> Option<Login> {
@@ -443,13 +447,6 @@ impl<P: Protocol> Lifecycle<P> {
         P::Timer::update(&mut self.link, is_reading);
     }
 
-    /// Forwards the complete messages and settlements to the engine.
-    fn send_rest(&mut self) {
-        if let State::Open(open) = &mut self.state {
-            open.send_rest(&mut self.link);
-        }
-    }
-
     /// A peer that has already sent its close receives the confirmation instead of the reason.
     fn close_by_server(&mut self, now: Millis, reason: CloseReason<P>) {
         self.link.set_now(now);
@@ -466,7 +463,7 @@ impl<P: Protocol> Lifecycle<P> {
             return;
         }
         if !matches!(reason, CloseReason::ByPeer) {
-            self.send_rest();
+            self.state.send_rest(&mut self.link);
         }
         let link = &mut self.link;
         link.close_by = link.close_deadline();

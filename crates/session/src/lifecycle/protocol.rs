@@ -8,7 +8,7 @@ use tanda_model::{ApiKey, ClusterView, CredentialError, Event, Millis, Request, 
 use super::{Access, CloseReason, ClosingState, HandshakeState, Link, OpenState};
 use crate::login::Identity;
 use crate::status::Status;
-use crate::{Buffers, Work};
+use crate::{Actor, Buffers, Work};
 
 /// A protocol's types. The value is its own per-connection state.
 ///
@@ -67,6 +67,15 @@ pub(crate) trait Protocol: Debug + Sized {
 
     /// The user of an upgraded HTTP connection has new permissions.
     fn on_user_changed(_link: &mut Link<Self>, _identity: &Arc<dyn Identity>) {}
+
+    /// See [`crate::Session::subscriber`].
+    fn subscriber(link: &mut Link<Self>) -> Option<Actor> {
+        let user = link.access.user()?;
+        Some(Actor::User(
+            Arc::clone(&user.identity),
+            user.vhost_name.as_str().into(),
+        ))
+    }
 
     fn on_cluster(_link: &mut Link<Self>, _view: &Arc<ClusterView>) {}
 

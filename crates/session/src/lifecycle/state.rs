@@ -20,6 +20,13 @@ pub(super) enum State<P: Protocol> {
 }
 
 impl<P: Protocol> State<P> {
+    /// Forwards the complete messages and settlements to the engine.
+    pub(super) fn send_rest(&mut self, link: &mut Link<P>) {
+        if let Self::Open(open) = self {
+            open.send_rest(link);
+        }
+    }
+
     pub(super) const fn open(&self) -> Option<&P::Open> {
         match self {
             Self::Open(open) => Some(open),

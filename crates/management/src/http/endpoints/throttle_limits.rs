@@ -7,9 +7,10 @@ use axum::{
 use tanda_api::event::{Event, EventChange, EventKind};
 use tanda_api::throttle::{SetThrottleLimits, ThrottleLimitsChanged, ThrottleOverrideList};
 use tanda_model::{
-    ThrottleLimit, ThrottleSummary,
+    Permission as Granted, ThrottleLimit, ThrottleName, ThrottleSummary,
     manage::policy::{SetThrottleOverride, ThrottleOverride},
 };
+use tanda_runtime::client::ThrottleQueues;
 use tanda_session::{Permits, login::Permission};
 use tanda_text::{counted, durations};
 
@@ -84,6 +85,7 @@ async fn set(
         id: vhosts::id_of(&state, name).await?,
         name,
     };
+    check_queues(&auth, vhost, &throttle).await?;
     let target = match entry.limits.is_empty() {
         true => None,
         false => Some(find_target(vhost, &entry).await?),
@@ -158,6 +160,38 @@ fn may_name(auth: &AuthContext, vhost: &str, throttle: &str) -> bool {
     let name = ThrottleOverride::plain_name(throttle, vhost);
     let permitted = Permits { identity, vhost }.authorize(Permission::Configure, "throttle", name);
     auth.principal.is_superadmin() || permitted.is_ok()
+}
+
+/// An override changes the rate of every queue that has the throttle.
+async fn check_queues(
+    auth: &AuthContext,
+    vhost: VhostOverrides<'_>,
+    throttle: &str,
+) -> Result<(), Problem> {
+    if auth.principal.is_superadmin() {
+        return Ok(());
+    }
+    let may = |queue: &str| (auth.principal).has_permission(Granted::Admin, vhost.name, queue);
+    for target in vhost.targets(throttle) {
+        let queues = ThrottleQueues {
+            client: vhost.client,
+            throttle: ThrottleName::parse(&target),
+        };
+        let is_permitted = queues.are_permitted(vhost.id, may).await?;
+        let checked = auth.check(is_permitted, ACTION, &audit_name(vhost.name, throttle));
+        checked.map_err(|_denial| {
+            let text = format!(
+                "an override needs configure on every queue that has the throttle {throttle:?}"
+            );
+            Problem::new(
+                StatusCode::FORBIDDEN,
+                "forbidden",
+                text,
+                "ask an administrator",
+            )
+        })?;
+    }
+    Ok(())
 }
 
 /// A throttle that can have the bucket. Without one, the override would have no effect.

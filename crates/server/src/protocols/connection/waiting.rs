@@ -11,7 +11,7 @@ use tanda_session::{Session, earlier};
 use tokio::time::{Duration, Instant, Sleep};
 
 use super::Connection;
-use crate::protocols::{login, protocol::Protocol};
+use crate::protocols::{login, protocol::Protocol, throttle_check::CheckResult};
 
 /// What woke the task. Several fields may be set.
 #[derive(Debug, Default)]
@@ -22,6 +22,8 @@ pub(super) struct Woken {
     pub(super) mail: bool,
     /// The login check has finished.
     pub(super) login: Option<login::LoginResult>,
+    /// The check of a subscription's throttles has finished.
+    pub(super) throttles: Option<CheckResult>,
     pub(super) timer: bool,
 }
 
@@ -45,7 +47,7 @@ impl<P: Protocol> Connection<P> {
     }
 
     pub(super) async fn wait(&mut self, mut timer: Pin<&mut Sleep>) -> io::Result<Woken> {
-        let reads = self.session.wants_read() && !self.ended;
+        let reads = self.wants_read();
         let writes = !self.is_written();
         self.stream.socket_mut().set_reading_paused(!reads);
         poll_fn(|cx| self.poll_woken(cx, reads, writes, timer.as_mut())).await
@@ -75,9 +77,12 @@ impl<P: Protocol> Connection<P> {
         if let Poll::Ready(answer) = self.login.poll_answer(cx) {
             woken.login = Some(answer);
         }
+        if let Poll::Ready(result) = self.throttle_checks.poll_result(cx) {
+            woken.throttles = Some(result);
+        }
         woken.timer = timer.poll(cx).is_ready();
-        let any = woken.mail || woken.socket || woken.login.is_some() || woken.timer;
-        if any {
+        let is_checked = woken.login.is_some() || woken.throttles.is_some();
+        if woken.mail || woken.socket || is_checked || woken.timer {
             Poll::Ready(Ok(woken))
         } else {
             Poll::Pending
