@@ -14,7 +14,7 @@ use crate::access_token::{TokenError, is_jwt};
 /// Whether clients of a protocol without users must present an API key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Authentication {
-    /// No key is needed, and everything is permitted.
+    /// No key is needed, and a client without one may do everything.
     #[default]
     Off,
     /// A valid key is required.

@@ -7,6 +7,12 @@ use tanda_model::ApiKeyHash;
 /// The prefix of every secret, so that secret scanners can find leaked keys.
 pub const SECRET_PREFIX: &str = "tanda_";
 
+/// Whether a secret has the form of an API key's. It is then checked even with authentication off,
+/// so that a key's grants, virtual host and revocation always apply.
+pub(crate) fn is_api_key(secret: &str) -> bool {
+    secret.starts_with(SECRET_PREFIX)
+}
+
 /// Digits of 256 bits in base 62.
 const DIGITS: usize = 43;
 const ALPHABET: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";

@@ -17,6 +17,7 @@ use crate::Actor;
 use crate::access_token::{self, TokenError};
 use crate::audit::AuditOutcome;
 use crate::login::{Login, LoginResult, Role, STALE_NODE};
+use crate::secret::is_api_key;
 
 impl Amaquet {
     /// The role of the published dialect that is closest to the caller's grants.
@@ -68,7 +69,7 @@ impl Link {
         }
         if self.protocol.is_upgraded
             || matches!(self.protocol.caller, Some(Actor::Caller(Caller::Anyone)))
-                && !self.access.is_bound(Some(&secret))
+                && !is_api_key(&secret)
         {
             self.reply_login(asked);
             return Ok(());
@@ -77,6 +78,16 @@ impl Link {
             return Err(self.overloaded(STALE_NODE));
         }
         let found = self.find_key("AUTH", Some(&secret));
+        // Commands that follow a refused key must not run with full access.
+        if found.is_err()
+            && self
+                .protocol
+                .caller
+                .take_if(|it| !it.has_credentials())
+                .is_some()
+        {
+            self.enforce_permissions();
+        }
         let key = found.map_err(|it| Failure::new(ErrorCode::Unauthenticated, it.to_string()))?;
         let vhost = match key.is_superadmin {
             true => &self.protocol.initial_vhost,

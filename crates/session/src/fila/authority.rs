@@ -20,6 +20,7 @@ use super::unsent::Undelivered;
 use crate::Actor;
 use crate::access_token::TokenError;
 use crate::audit::AuditOutcome;
+use crate::secret::is_api_key;
 
 /// How long a connection with an invalidated key waits for a request before closing.
 const LOST_KEY_MS: u64 = 2_000;
@@ -48,7 +49,7 @@ impl Link {
         if self.protocol.is_upgraded {
             return true;
         }
-        if self.config.authentication == Authentication::Off && !self.access.is_bound(secret) {
+        if self.config.authentication == Authentication::Off && !secret.is_some_and(is_api_key) {
             return true;
         }
         if self.refuses(0, Cluster::key_refusal) {

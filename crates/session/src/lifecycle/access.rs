@@ -94,15 +94,6 @@ impl KeyAccess {
         is_jwt(secret) && self.table.authenticate(Some(secret), Millis(0)).is_err()
     }
 
-    /// Whether this is the secret of a bound key, even an expired one. Such a key applies also with
-    /// authentication off, or its client would unknowingly use another virtual host.
-    pub(crate) fn is_bound(&self, secret: Option<&str>) -> bool {
-        let found = self
-            .table
-            .authenticate(secret.map(str::as_bytes), Millis(0));
-        found.is_ok_and(|key| key.vhost.is_some())
-    }
-
     /// Returns the watched key's change, if it has one. An invalid key is no longer watched.
     pub(super) fn take_change(
         &mut self,

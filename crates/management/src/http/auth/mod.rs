@@ -4,7 +4,7 @@
 //!
 //! Credentials that are presented are always checked. The request then has their permissions,
 //! unless it would have full access without them: authentication is off and the `Host` is known.
-//! A bound key is confined even then.
+//! An API key has only its grants even then.
 
 mod context;
 pub(crate) mod guard;
@@ -70,7 +70,7 @@ pub(crate) async fn authenticate(
         }
         Some(presented) if is_unrestricted => {
             match find(&state, peer, presented, &activity).await {
-                Ok(key) if key.bound_vhost().is_some() => Ok(key),
+                Ok(principal) if principal.key().is_some() => Ok(principal),
                 found => found
                     .map(|it| login = it.user_name().map(str::to_owned))
                     .or_else(AuthError::unless_correct)
