@@ -33,7 +33,8 @@ def test_every_node_has_the_users_types_and_counts_of_rabbitmq(tmp_path: Path) -
     definitions.write_text(json.dumps(DEFINITIONS))
     conf.write_text(f"load_definitions = {definitions}\ndefault_queue_type = quorum\n")
     with ExitStack() as stack:
-        cluster = Cluster(tmp_path, f"--rabbitmq-conf={conf}", node=FullBroker)
+        flags = [f"--rabbitmq-conf={conf}", "--auth-enabled=false"]
+        cluster = Cluster(tmp_path, *flags, node=FullBroker)
         stack.callback(cluster.remove)
         cluster.form()
         for sent, node in enumerate(cluster.nodes, 1):

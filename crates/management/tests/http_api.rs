@@ -290,7 +290,8 @@ fn a_service_name_works_for_health_checks_and_valid_logins() {
         let answer = get("/api/overview", authorization);
         assert_eq!(code(&answer), (403, "host_not_allowed"), "{authorization}");
     }
-    assert_eq!(put_monitor(&server, "guest"), 204);
+    let guest = json!({"password": "pw"});
+    assert_eq!(server.put("/api/users/guest", &guest), 204);
     // guest:pw
     assert_eq!(get("/api/overview", "Basic Z3Vlc3Q6cHc=").0, 200);
 }

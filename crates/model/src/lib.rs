@@ -41,6 +41,7 @@ pub use admin::{
     PurgeQueueError, QueueDetails, QueueNotFound, Rebalancing, Reclassify, RedriveError, Redriven,
     UpdateQueueError,
 };
+pub use auth::administrators::{ADMINISTRATOR, Administrators, Removal};
 pub use auth::api_key_request::{
     AclOf, ApiKeyInfo, ApiKeyNotFound, Bootstrapped, CreateApiKeyError, NewApiKey, SetAclError,
 };
@@ -50,10 +51,10 @@ pub use auth::grant::{Grant, Permission};
 pub use auth::hash::ApiKeyHash;
 pub use auth::user_request::{
     NewTopicPermissions, NewUser, NewVhostPermissions, PasswordChange, PermissionError,
-    PutUserError, UserNotFound, UserReply, UserRequest,
+    PutUserError, UserReply, UserRequest,
 };
 pub use auth::user_table::{
-    PasswordHash, TopicPermissions, User, UserId, UserTable, VhostPermissions,
+    GUEST, PasswordHash, TopicPermissions, User, UserId, UserTable, VhostPermissions,
 };
 pub use cluster::attach::{
     AttachedConsumer, AttachedWatch, Attachment, ConsumerState, HeldLease, Origin, RemainingGraces,

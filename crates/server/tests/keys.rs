@@ -201,6 +201,10 @@ fn keys_and_authentication_survive_a_restart_without_the_option() {
     let gone = create_key(&mut root, "gone", 0, true);
     set_acl(&mut root, &kept.id, &[("produce", "q")]);
     revoke(&mut root, &gone.id);
+    root.send(REVOKE_KEY, 9, &string("k1"));
+    let refusal = root.answer();
+    assert_eq!((refusal.opcode, refusal.body[0]), (ERROR, FORBIDDEN));
+    create_key(&mut root, "own", 0, true);
     revoke(&mut root, "k1");
     drop(root);
 
@@ -219,7 +223,7 @@ fn keys_and_authentication_survive_a_restart_without_the_option() {
     let server = server.restart(&[("auth.bootstrap_apikey", other)]);
     let mut root = enter(&server, other);
     let next = create_key(&mut root, "next", 0, false);
-    assert_eq!(next.id, "k5", "ids are not used again");
+    assert_eq!(next.id, "k6", "ids are not used again");
     drop(root);
     let server = server.restart(&[("auth.enabled", "false")]);
     server.connect().enqueue("q", b"anybody may");
@@ -329,4 +333,18 @@ fn without_authentication_any_client_can_create_keys() {
     let server = server.restart(&[("auth.enabled", "true")]);
     assert_rejected(&server, None);
     enter(&server, &key.secret);
+}
+
+#[test]
+fn a_key_is_checked_with_authentication_off() {
+    let server = TestServer::start(&[]);
+    let mut anyone = enter(&server, "another secret");
+    anyone.create_queue("q");
+    let key = create_key(&mut anyone, "worker", 0, false);
+    set_acl(&mut anyone, &key.id, &[("produce", "q")]);
+    let mut peer = enter(&server, &key.secret);
+    assert_eq!(enqueue_codes(&mut peer, &["q", "r"]), [OK, FORBIDDEN]);
+    revoke(&mut anyone, &key.id);
+    assert_rejected(&server, Some(&key.secret));
+    assert_rejected(&server, Some("tanda_unknown"));
 }

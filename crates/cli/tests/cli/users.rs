@@ -72,28 +72,32 @@ fn users_survive_a_kill_and_guest_does_not_come_back() {
         refusal(&broker, "anna", "first-pw");
         open(&broker, "anna", "second-pw").unwrap();
     }
-    broker.ok_with("user authenticate anna", "second-pw");
-    let wrong = broker.run("user authenticate anna --password first-pw");
+    // The deletion of guest has turned authentication on.
+    assert_eq!(broker.run("user list").code, 1);
+    let url = format!("--url http://anna:second-pw@{}", broker.http);
+    let json = |line: &str| broker.json(&format!("{line} {url}"));
+    broker.ok_with(&format!("user authenticate anna {url}"), "second-pw");
+    let wrong = broker.run(&format!("user authenticate anna --password first-pw {url}"));
     assert_eq!(wrong.code, 1, "{wrong:?}");
     assert_eq!(
-        broker.json("user list"),
+        json("user list"),
         json!([{"name": "anna", "tags": ["administrator"], "has_password": true}])
     );
     assert_eq!(
-        broker.json("permission list"),
+        json("permission list"),
         json!([{"user": "anna", "vhost": "/", "configure": ".*", "write": ".*", "read": ".*"}])
     );
-    let topics = broker.json("topic-permission list --user anna");
+    let topics = json("topic-permission list --user anna");
     let topic = json!({
         "user": "anna", "vhost": "/", "exchange": "amq.topic", "write": "^{username}", "read": ".*"
     });
     assert_eq!(topics, json!([topic]));
-    let vhosts = broker.json("vhost list");
+    let vhosts = json("vhost list");
     let names = vhosts.as_array().unwrap().iter().map(|it| &it["name"]);
     assert_eq!(names.collect::<Vec<_>>(), ["/", "shop"]);
-    broker.ok("vhost delete shop --yes");
-    broker.ok("topic-permission clear anna");
-    assert_eq!(broker.json("topic-permission list"), json!([]));
+    broker.ok(&format!("vhost delete shop --yes {url}"));
+    broker.ok(&format!("topic-permission clear anna {url}"));
+    assert_eq!(json("topic-permission list"), json!([]));
     for secret in ["first-pw", "second-pw"] {
         assert!(!holds(broker.data_dir(), secret.as_bytes()), "{secret}");
     }
@@ -209,7 +213,7 @@ password_file = "BERTS"
 "#;
 
 #[test]
-fn configured_users_are_created_once() {
+fn an_entry_of_configured_users_applies_when_it_has_changed() {
     let folder = temp_path();
     fs::create_dir_all(&folder).unwrap();
     let (file, secret) = (folder.join("tanda.toml"), folder.join("bert.password"));
@@ -225,7 +229,7 @@ fn configured_users_are_created_once() {
     AmqpPeer::open_in(&broker.address("amqp"), "anna", "test12", "shop").unwrap();
     broker.ok_with("user authenticate bert", "pw-of-bert");
 
-    // Later changes are kept; deleted users are created again.
+    // Only bert's entry changes.
     broker.ok_with("user set-password anna", "another");
     broker.ok("user set-tags anna");
     broker.ok("permission set anna .* .* .*");
@@ -242,16 +246,13 @@ fn configured_users_are_created_once() {
         users[0],
         json!({"name": "anna", "tags": [], "has_password": true})
     );
-    // The password file is read only for users that do not exist.
-    fs::remove_file(&secret).unwrap();
-    broker = broker.stop_and_start(&options);
     for secret in ["test12", "pw-of-bert", "another"] {
         assert!(!holds(broker.data_dir(), secret.as_bytes()), "{secret}");
     }
-    broker.ok("user delete bert --yes");
+    fs::remove_file(&secret).unwrap();
     let refused = broker.refuses_to_start(&options);
     assert!(
-        refused.contains("cannot create [[users]]: user \"bert\": password_file"),
+        refused.contains("cannot apply [[users]]: user \"bert\": password_file"),
         "{refused}"
     );
     fs::remove_dir_all(folder).unwrap();
@@ -358,7 +359,6 @@ fn the_setting_that_the_warning_names_leaves_an_administrator() {
     let broker = Broker::start();
     assert_eq!(broker.run("health").err, "");
     let added = run_with(&broker, "user create anna", "pw\n");
-    broker.ok("user delete guest --yes");
     for ran in [added, broker.run("health")] {
         assert_eq!(ran.code, 0, "{ran:?}");
         assert!(ran.err.contains("fila, amaquet, http"), "{ran:?}");

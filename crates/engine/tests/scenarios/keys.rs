@@ -3,10 +3,11 @@
 use tanda_model::{
     AdminReply, AdminRequest, ApiKeyHash, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, Bootstrapped,
     CreateApiKeyError, CredentialError, EngineConfig, Grant, Limits, Millis, NewApiKey, Permission,
-    SetAclError,
+    Removal, SetAclError,
 };
 
 use crate::harness::{Harness, build};
+use crate::scenarios::administrators::put_user;
 use crate::scenarios::broker::Broker;
 use crate::scenarios::declared::broker;
 
@@ -33,7 +34,8 @@ fn bootstrap(b: &mut Broker, secret: &str) -> Result<Bootstrapped, CreateApiKeyE
 
 fn revoke(b: &mut Broker, id: &str) -> Result<ApiKeyInfo, ApiKeyNotFound> {
     match b.admin(AdminRequest::RevokeApiKey { id: id.to_owned() }) {
-        AdminReply::ApiKeyRevoked(result) => result,
+        AdminReply::ApiKeyRevoked(Removal::Done(key)) => Ok(key),
+        AdminReply::ApiKeyRevoked(Removal::NotFound) => Err(ApiKeyNotFound),
         other => panic!("{other:?}"),
     }
 }
@@ -205,6 +207,7 @@ fn the_bootstrap_key_is_created_once_per_secret() {
     assert_eq!(bootstrap(&mut b, "one"), known(false));
     assert_eq!(list(&mut b), ["k1 bootstrap"]);
     // A revoked bootstrap key stays revoked even if its secret is still configured.
+    put_user(&mut b, "anna", &["administrator"]).unwrap();
     revoke(&mut b, "k1").unwrap();
     assert_eq!(bootstrap(&mut b, "one"), known(true));
     b.restart(0);
@@ -226,6 +229,7 @@ fn a_snapshot_holds_keys_permissions_and_revocations() {
     let mut b = broker();
     let made = bootstrap(&mut b, "boot").is_ok();
     assert!(made);
+    put_user(&mut b, "anna", &["administrator"]).unwrap();
     for n in 0..5 {
         create(&mut b, &format!("n{n}"), &format!("s{n}")).unwrap();
     }

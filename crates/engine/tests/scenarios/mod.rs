@@ -6,6 +6,7 @@
     reason = "a test stops at what it does not expect"
 )]
 
+mod administrators;
 mod amqp_consumers;
 mod amqp_queues;
 mod broker;

@@ -108,7 +108,8 @@ fn a_quota_survives_restarts_and_ends_with_its_subject() {
     b.call(admin_call::DeleteVhost { name: name() }).unwrap();
     b.call(admin_call::CreateVhost { name: name() }).unwrap();
     let name = "anna".to_owned();
-    b.call(admin_call::DeleteUser { name }).unwrap();
+    let deleted = b.call(admin_call::DeleteUser { name });
+    assert_eq!(deleted, tanda_model::Removal::Done(()));
     b.add_anna();
     assert_eq!(b.call(ListQuotas { subject: None }), []);
     b.restart(0);

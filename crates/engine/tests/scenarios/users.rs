@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use tanda_model::{
     AdminReply, AdminRequest, Limits, NewTopicPermissions, NewUser, NewVhostPermissions,
-    PasswordChange, PasswordHash, PermissionError, PutUserError, TopicPermissions, User,
-    UserNotFound, UserReply, UserRequest, UserTable, VhostPermissions,
+    PasswordChange, PasswordHash, PermissionError, PutUserError, Removal, TopicPermissions, User,
+    UserReply, UserRequest, UserTable, VhostPermissions,
 };
 
 use crate::harness::{Harness, build};
+use crate::scenarios::administrators::create_superadmin_key;
 use crate::scenarios::broker::Broker;
 use crate::scenarios::declared::broker;
 
@@ -35,7 +36,7 @@ fn seed(b: &mut Broker) -> bool {
     }
 }
 
-fn delete(b: &mut Broker, name: &str) -> Result<(), UserNotFound> {
+fn delete(b: &mut Broker, name: &str) -> Removal {
     let name = name.to_owned();
     match b.admin(AdminRequest::User(UserRequest::Delete { name })) {
         AdminReply::User(UserReply::Deleted(result)) => result,
@@ -131,8 +132,8 @@ fn users_persist_until_deleted_and_a_recreated_user_is_distinct() {
         third.password_version
     );
 
-    assert_eq!(delete(&mut b, "anna"), Ok(()));
-    assert_eq!(delete(&mut b, "anna"), Err(UserNotFound));
+    assert_eq!(delete(&mut b, "anna"), Removal::Done(()));
+    assert_eq!(delete(&mut b, "anna"), Removal::NotFound);
     b.restart(0);
     assert!(table(&mut b).is_empty());
     assert_eq!(put(&mut b, new("anna", "$1", &[])), Ok(true));
@@ -152,7 +153,8 @@ fn the_default_user_is_seeded_once() {
     let guest = find(&mut b, "guest");
     assert_eq!(&*guest.permissions["/"].read, ".*");
     assert!(!seed(&mut b));
-    delete(&mut b, "guest").unwrap();
+    create_superadmin_key(&mut b, "root", None);
+    assert_eq!(delete(&mut b, "guest"), Removal::Done(()));
     for turn in 0..2 {
         assert!(!seed(&mut b));
         b.restart(0);
@@ -174,6 +176,21 @@ fn seeding_an_empty_name_leaves_the_broker_without_a_default_user() {
     assert!(!seed(&mut b));
     let users = table(&mut b);
     assert!(users.is_seeded() && users.is_empty());
+    put(&mut b, new("guest", "$1", &[])).unwrap();
+    assert!(table(&mut b).has_lacked_guest());
+}
+
+#[test]
+fn the_lack_of_guest_is_remembered_when_guest_returns() {
+    let mut b = broker();
+    seed(&mut b);
+    put(&mut b, new("guest", "$other", &["administrator"])).unwrap();
+    assert!(!table(&mut b).has_lacked_guest());
+    create_superadmin_key(&mut b, "root", None);
+    assert_eq!(delete(&mut b, "guest"), Removal::Done(()));
+    put(&mut b, new("guest", "$guest", &["administrator"])).unwrap();
+    b.restart(0);
+    assert!(table(&mut b).has_lacked_guest());
 }
 
 #[test]
@@ -306,10 +323,10 @@ fn a_snapshot_has_all_users() {
         permit(&mut b, name, "/", name).unwrap();
         permit_topic(&mut b, (name, "/", "t")).unwrap();
     }
-    delete(&mut b, "berta").unwrap();
+    assert_eq!(delete(&mut b, "berta"), Removal::Done(()));
     let from = b.h.engine.begin_snapshot(b.h.now, &b.h.journal);
     // During the snapshot, recreate one user before it is written and one after.
-    delete(&mut b, "carla").unwrap();
+    assert_eq!(delete(&mut b, "carla"), Removal::Done(()));
     put(&mut b, new("carla", "$2", &[])).unwrap();
     let mut records = Vec::new();
     while !b.h.engine.snapshot_slice(1, &mut records) {}

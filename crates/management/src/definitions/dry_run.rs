@@ -9,9 +9,9 @@ use std::{
 use tanda_api::definitions::Export;
 use tanda_engine::{Engine, NullJournal, Replica};
 use tanda_model::{
-    AdminCall, AdminReply, AdminRequest, ConnId, EngineConfig, Event, Lsn, Millis, NewUser,
-    PasswordChange, ReplyTo, Request, ScriptOutcome, User, UserRequest, UserTable, VhostId,
-    admin::admin_call,
+    AdminCall, AdminReply, AdminRequest, ApiKeyHash, ConnId, EngineConfig, Event, Lsn, Millis,
+    NewUser, PasswordChange, ReplyTo, Request, ScriptOutcome, User, UserRequest, UserTable,
+    VhostId, admin::admin_call,
 };
 use tanda_runtime::{
     client::{ClientError, reply_to},
@@ -41,11 +41,12 @@ const NOW: Millis = Millis(0);
 pub(crate) fn dry_run(
     config: &Config,
     current: &Export,
+    has_superadmin_key: bool,
     cluster_version: u16,
     is_replicated: bool,
     definitions: Definitions,
 ) -> Result<Report, String> {
-    let mut copy = DryRun::copy_of(config, current)?;
+    let mut copy = DryRun::copy_of(config, current, has_superadmin_key)?;
     copy.cluster_version = cluster_version;
     copy.is_replicated = is_replicated;
     let queues = definitions.queue_names();
@@ -85,9 +86,18 @@ impl DryRun {
         Self::new(settings::node(config, 0).engine, settings::scripts(config))
     }
 
-    /// A broker with the definitions `current`.
-    pub(super) fn copy_of(config: &Config, current: &Export) -> Result<Self, String> {
+    /// A broker with the definitions `current`. They have no API keys, but a superadmin key lets
+    /// the last administrator lose its tag.
+    pub(super) fn copy_of(
+        config: &Config,
+        current: &Export,
+        has_superadmin_key: bool,
+    ) -> Result<Self, String> {
         let mut copy = Self::of(config)?;
+        if has_superadmin_key {
+            let hash = ApiKeyHash::of(b"");
+            copy.handle(AdminRequest::Bootstrap { hash });
+        }
         let current = serde_json::to_vec(current).map_err(|error| error.to_string())?;
         copy.load(read(&current, None)?).map_err(unanswered)?;
         Ok(copy)

@@ -3,7 +3,9 @@
 use std::{fs, path::Path};
 
 use tanda_model::{NewUser, PasswordChange, admin::admin_call};
-use tanda_runtime::{config::Config, logging::STARTUP_TARGET};
+use tanda_runtime::{
+    client::LocalClient, config::Config, credentials::GUEST, logging::STARTUP_TARGET,
+};
 
 use super::{Broker, Definitions, Refusal, dry_run::DryRun, load, read, target::unanswered};
 
@@ -81,12 +83,31 @@ pub async fn load_file(path: &Path, config: &Config, broker: Broker<'_>) -> Resu
     Ok(())
 }
 
+/// If definitions replace the default user, and they or `[[users]]` have guest, creates that user
+/// before any other. The data directory then never lacks guest, which would turn authentication on.
+///
+/// # Errors
+/// When the file is not a definitions document, or the broker does not store the user.
+pub async fn create_defined_guest(config: &Config, client: &LocalClient) -> Result<(), String> {
+    let is_replaced = config.default_user.as_ref().is_some_and(|it| it.is_skipped);
+    let Some(path) = config.load_definitions.as_ref().filter(|_| is_replaced) else {
+        return Ok(());
+    };
+    if !has_user(&read_file(path)?, config, GUEST) {
+        return Ok(());
+    }
+    remove_password(GUEST, client).await
+}
+
 /// The default user, if the definitions take its place and neither they nor `[[users]]` have it.
 fn replaced_user<'a>(definitions: &Definitions, config: &'a Config) -> Option<&'a str> {
     let first = config.default_user.as_ref().filter(|it| it.is_skipped)?;
-    let defined = definitions.users.iter().map(|it| &it.value.new.name);
-    let mut names = defined.chain(config.users.iter().map(|it| &it.name));
-    names.all(|it| *it != first.name).then_some(&first.name)
+    (!has_user(definitions, config, &first.name)).then_some(&first.name)
+}
+
+fn has_user(definitions: &Definitions, config: &Config, name: &str) -> bool {
+    let mut defined = definitions.users.iter();
+    defined.any(|it| it.value.new.name == name) || config.users.iter().any(|it| it.name == name)
 }
 
 /// Removes the password of a default user that an earlier start has created, and RabbitMQ would
@@ -104,24 +125,27 @@ async fn disable_user(name: &str, broker: Broker<'_>) -> Result<(), String> {
     if stored.find(name).is_none_or(|it| it.password.is_none()) {
         return Ok(());
     }
-    let new = NewUser {
-        name: name.to_owned(),
-        password: PasswordChange::Remove,
-        tags: None,
-    };
-    let reply = broker.client.ask(admin_call::PutUser { new }).await;
-    if let Err(error) = reply.map_err(unanswered)? {
-        let (Refusal::Missing(reason) | Refusal::Invalid(reason)) = error.into();
-        return Err(format!(
-            "cannot disable the default user {name:?}: {reason}"
-        ));
-    }
+    remove_password(name, broker.client).await?;
     tracing::warn!(
         target: STARTUP_TARGET,
         "removed the password of the default user {name:?}, because the definitions replace that \
          user, as in RabbitMQ; add it to them if it must log in"
     );
     Ok(())
+}
+
+/// Creates the user if it is missing.
+async fn remove_password(name: &str, client: &LocalClient) -> Result<(), String> {
+    let new = NewUser {
+        name: name.to_owned(),
+        password: PasswordChange::Remove,
+        tags: None,
+    };
+    let reply = client.ask(admin_call::PutUser { new }).await;
+    reply.map_err(unanswered)?.map(drop).map_err(|error| {
+        let (Refusal::Missing(reason) | Refusal::Invalid(reason)) = error.into();
+        format!("cannot store the user {name:?} without a password: {reason}")
+    })
 }
 
 fn read_file(path: &Path) -> Result<Definitions, String> {

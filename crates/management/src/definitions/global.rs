@@ -45,5 +45,6 @@ pub(crate) async fn list(client: &LocalClient) -> Result<Vec<GlobalParameter>, C
         name: key.name,
         value: serde_json::from_str(&text).unwrap_or_default(),
     };
-    Ok(all.into_iter().map(parameter).collect())
+    let own = all.into_iter().filter(|(key, _)| key.component.is_empty());
+    Ok(own.map(parameter).collect())
 }

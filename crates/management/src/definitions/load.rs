@@ -1,10 +1,13 @@
 //! Applies definitions in an order that neither widens access nor loses messages.
 
-use std::{collections::BTreeMap, pin::Pin};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    pin::Pin,
+};
 
 use tanda_model::{
-    AdminCall, Destination, NewTopicPermissions, NewVhostPermissions, PermissionError, Resource,
-    Subject, VhostId,
+    ADMINISTRATOR, AdminCall, Destination, NewTopicPermissions, NewVhostPermissions,
+    PermissionError, Resource, Subject, VhostId,
     admin::admin_call,
     manage::{
         policy::{ListVhostMetadata, PolicyEntry, SetVhostMetadata},
@@ -28,7 +31,10 @@ use super::{
     storable::{Located, Storable},
     target::Target,
 };
-use crate::{collections, listing};
+use crate::{
+    collections::{self, CollectTree},
+    listing,
+};
 
 const USER_FAILED: &str = "not granted, because the user's own entry failed";
 const TOPIC_FAILED: &str = "not granted, because a topic permission that restricts it failed";
@@ -140,7 +146,13 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn users(&mut self, items: Vec<Item<ReadUser>>) -> Result<(), ClientError> {
+    async fn users(&mut self, mut items: Vec<Item<ReadUser>>) -> Result<(), ClientError> {
+        // The new administrators come first, because the last one cannot lose its tag. Sorting by
+        // name keeps the order of one user's entries.
+        let all = items.iter().map(|it| &it.value.new);
+        let tagged = all.filter(|it| it.tags.iter().flatten().any(|tag| tag == ADMINISTRATOR));
+        let names: BTreeSet<_> = tagged.map(|it| it.name.clone()).collect_tree();
+        collections::sort_by_key(&mut items, |it| !names.contains(&it.value.new.name));
         for Item { label, value } in items {
             let user = self.target.prepare(value).await?;
             let name = user.name.clone();

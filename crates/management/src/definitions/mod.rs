@@ -6,6 +6,7 @@
 //! and everything that is not applied is named in the `Report`. `apply` also changes and deletes
 //! existing objects.
 
+mod applied_users;
 pub(crate) mod apply;
 mod change;
 mod configured;
@@ -48,9 +49,9 @@ use tanda_model::{
 use tanda_runtime::config::Config;
 
 pub use self::{
-    configured::{ensure_users, ensure_vhost},
+    configured::{ConfiguredUsers, ensure_vhost},
     document::parse_definitions,
-    file::{DefinitionsCheck, check_definitions, load_file},
+    file::{DefinitionsCheck, check_definitions, create_defined_guest, load_file},
     target::Broker,
 };
 pub(crate) use self::{

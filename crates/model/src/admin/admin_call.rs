@@ -8,7 +8,7 @@ use crate::{
     CheckScriptsError, CreateApiKeyError, DeclaredQueue, ExchangeInfo, ExchangeSpec, MessageId,
     NewTopicPermissions, NewUser, NewVhostPermissions, PasswordHash, PermissionError,
     PurgeQueueError, PutUserError, QueueDetails, QueueExplanation, QueueInfo, QueueNotFound,
-    QueueSummary, TopologyError, UserNotFound, UserReply, UserRequest, VhostId, VhostInfo,
+    QueueSummary, TopologyError, UserReply, UserRequest, VhostId, VhostInfo,
 };
 
 /// An administrative request with a known reply type.
@@ -89,7 +89,7 @@ admin_calls! {
         => ApiKeyCreated: Result<crate::ApiKeyInfo, CreateApiKeyError>;
     SetAcl { id: String, grants: Vec<crate::Grant> }
         => AclSet: Result<crate::ApiKeyInfo, crate::SetAclError>;
-    RevokeApiKey { id: String } => ApiKeyRevoked: Result<crate::ApiKeyInfo, crate::ApiKeyNotFound>;
+    RevokeApiKey { id: String } => ApiKeyRevoked: crate::Removal<crate::ApiKeyInfo>;
 
     OpenVhost { name: String } => Vhost: Result<VhostId, TopologyError>;
     CreateVhost { name: String } => VhostChanged: Result<(), TopologyError>;
@@ -120,7 +120,7 @@ admin_calls! {
         = AdminRequest::User(UserRequest::Rehash { user, from, to })
         => User.Rehashed: bool;
     DeleteUser { name: String } = AdminRequest::User(UserRequest::Delete { name })
-        => User.Deleted: Result<(), UserNotFound>;
+        => User.Deleted: crate::Removal;
     SetPermissions { new: NewVhostPermissions }
         = AdminRequest::User(UserRequest::SetPermissions(Box::new(new)))
         => User.PermissionsChanged: Result<(), PermissionError>;

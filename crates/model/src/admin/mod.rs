@@ -404,7 +404,7 @@ pub enum AdminReply {
     /// The outcome of creating the bootstrap API key.
     Bootstrapped(Result<Bootstrapped, CreateApiKeyError>),
     /// The revoked API key.
-    ApiKeyRevoked(Result<ApiKeyInfo, ApiKeyNotFound>),
+    ApiKeyRevoked(crate::Removal<ApiKeyInfo>),
     /// All API keys.
     ApiKeys(Vec<ApiKeyInfo>),
     /// The API key whose permissions were replaced.

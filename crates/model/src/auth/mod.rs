@@ -1,5 +1,6 @@
 //! API keys, users and their permissions.
 
+pub mod administrators;
 pub mod api_key_request;
 pub mod api_key_table;
 pub mod caller;

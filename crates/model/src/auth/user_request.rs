@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{PasswordHash, TopicPermissions, VhostPermissions};
+use crate::{PasswordHash, Removal, TopicPermissions, VhostPermissions};
 
 /// A user management request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -100,7 +100,7 @@ pub enum UserReply {
     /// Whether the hash was replaced.
     Rehashed(bool),
     /// The user was deleted.
-    Deleted(Result<(), UserNotFound>),
+    Deleted(Removal),
     /// The permissions were set or cleared.
     PermissionsChanged(Result<(), PermissionError>),
 }
@@ -154,7 +154,7 @@ pub struct NewTopicPermissions {
 /// Why a user was not created or updated.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PutUserError {
-    /// The name is empty, too long, or has control characters; or tags or hash are too long.
+    /// The name, a tag or the hash is invalid, or the last administrator would lose its tag.
     Invalid {
         /// What is wrong and what is allowed.
         problem: String,
@@ -188,7 +188,3 @@ pub enum PermissionError {
     /// The disk is full.
     Storage,
 }
-
-/// The user does not exist.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UserNotFound;

@@ -7,9 +7,17 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+/// The default user's name and password.
+pub const GUEST: &str = "guest";
+
 /// A user's id. Never reused, so a recreated user differs from a deleted one with the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct UserId(pub u64);
+
+impl UserId {
+    /// The ID of a data directory's first user. It stays unused if the directory starts with none.
+    pub const FIRST: Self = Self(1);
+}
 
 /// A password hash, opaque to the engine and redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -75,6 +83,19 @@ pub struct User {
 }
 
 impl User {
+    /// Whether this is the guest that the data directory has had from its start.
+    #[must_use]
+    pub fn is_initial_guest(&self) -> bool {
+        &*self.name == GUEST && self.id == UserId::FIRST
+    }
+
+    /// Whether this is the initial guest with its initial password. A new user's password version
+    /// is its ID.
+    #[must_use]
+    pub fn is_unchanged_guest(&self) -> bool {
+        self.is_initial_guest() && self.password_version == self.id.0
+    }
+
     /// Whether the user has `tag`.
     #[must_use]
     pub fn has_tag(&self, tag: &str) -> bool {
@@ -176,6 +197,13 @@ impl UserTable {
     #[must_use]
     pub const fn is_seeded(&self) -> bool {
         self.is_seeded
+    }
+
+    /// Whether there has ever been no user guest. A guest that is created later has another ID, so
+    /// this stays true.
+    #[must_use]
+    pub fn has_lacked_guest(&self) -> bool {
+        self.is_seeded && !self.find(GUEST).is_some_and(|it| it.is_initial_guest())
     }
 
     /// The next user in name order, or the first if `name` is `None`.

@@ -31,6 +31,10 @@ macro_rules! features {
 features! {
     /// A user's password can have RabbitMQ's PBKDF2 hash.
     Pbkdf2Hashes since 7,
+    /// The removal of a user or an API key can be refused, because it is the last administrator.
+    LastAdministrator since 7,
+    /// Parameters record which entries of `[[users]]` each node has applied.
+    AppliedUsers since 7,
 }
 
 impl Feature {

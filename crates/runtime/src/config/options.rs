@@ -192,7 +192,7 @@ options! {
     /// user.
     firemq_ws_origins: Vec<String> = "firemq_ws_origins", "";
     /// Whether clients must present credentials. `auto`: if other machines can reach `bind`, token
-    /// login is on, or a bootstrap key is configured or was ever created in this data directory.
+    /// login is on, or the data directory has ever had a bootstrap key or lacked the user `guest`.
     auth_enabled: Authenticate = "auth.enabled", "auto";
     /// Secret of the first API key, which is a superadmin key: at least 32 characters. Prefer the
     /// environment or a file, because all users of the machine can see a flag.
@@ -200,7 +200,8 @@ options! {
     /// File that contains only the bootstrap key's secret.
     auth_bootstrap_apikey_file: Option<PathBuf> = "auth.bootstrap_apikey_file", "";
     /// Whether the user `guest` may log in with the default password, `guest`. `auto`: if
-    /// authentication is off or only `bind` turns it on, or `RABBITMQ_DEFAULT_*` set this login.
+    /// authentication is off, only `bind` or the lack of `guest` has turned it on, or
+    /// `RABBITMQ_DEFAULT_*` set this login.
     auth_guest: Authenticate = "auth.guest", "auto";
     /// Users who may connect only from this machine.
     auth_loopback_users: Vec<String> = "auth.loopback_users", "guest";
@@ -331,7 +332,8 @@ options! {
     /// all nodes of a cluster the same value.
     throttles_broker_wide: bool = "throttles.broker_wide", "false";
     /// Require the configure permission on a throttle's name from every client that names the
-    /// throttle. Give all nodes of a cluster the same value.
+    /// throttle, and not only from a consumer that would limit others' queues. Give all nodes of a
+    /// cluster the same value.
     throttles_require_permission: bool = "throttles.require_permission", "false";
 
     /// Virtual host of Fila connections without a bound API key, and of an unbound key's grants

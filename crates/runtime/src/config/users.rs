@@ -1,4 +1,4 @@
-//! `[[users]]` in the configuration file: users created at startup if they do not exist.
+//! `[[users]]` in the configuration file: users that the start creates or updates.
 
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 
@@ -27,7 +27,7 @@ pub enum ConfiguredPassword {
     None,
     /// A password hash.
     Hash(PasswordHash),
-    /// A file with the password, read when the user is created.
+    /// A file with the password, read at every start.
     File(PathBuf),
 }
 

@@ -15,9 +15,7 @@ use rustls::crypto::{CryptoProvider, ring};
 pub use pattern::{Pattern, PatternOf};
 pub use principals::Principals;
 pub use tags::{normalize_tag, tag_warning};
-
-/// The default user's name and password.
-pub const GUEST: &str = "guest";
+pub use tanda_model::GUEST;
 
 /// The algorithms of every TLS connection.
 #[must_use]

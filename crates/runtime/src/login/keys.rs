@@ -6,13 +6,14 @@ use std::{
 };
 
 use tanda_model::{
-    ApiKeyHash, ApiKeyTable, Bootstrapped, CreateApiKeyError, Millis, admin::admin_call,
+    Administrators, ApiKeyHash, Bootstrapped, CreateApiKeyError, Millis, User, admin::admin_call,
 };
 use tanda_session::fila::Authentication;
 
 use crate::{
     client::LocalClient,
     config::{Authenticate, Config, ConfiguredSecret},
+    credentials::Principals,
     logging::AUDIT_TARGET,
     storage::secret_file,
 };
@@ -103,21 +104,28 @@ pub async fn bootstrap(
 }
 
 /// Logs what to do if the keys leave no way in, or if they protect nothing.
-pub fn advise(config: &Config, authentication: Authentication, keys: &ApiKeyTable, now: Millis) {
-    let (mode, is_public) = (config.auth_enabled, config.bind_requires_credentials());
-    let is_root =
-        |key: &&std::sync::Arc<tanda_model::ApiKey>| key.is_superadmin && !key.is_expired(now);
-    let has_login = is_public || config.default_user.is_some();
+pub fn advise(
+    config: &Config,
+    authentication: Authentication,
+    principals: &Principals,
+    now: Millis,
+) {
+    let (mode, Principals { keys, users, .. }) = (config.auth_enabled, principals);
+    // `auth.enabled = true` disables guest's default password too.
+    let is_strict = mode == Authenticate::True && config.default_user.is_none();
+    let is_disabled = |user: &User| is_strict && user.is_unchanged_guest();
+    let administrators = Administrators { users, keys, now };
     match authentication {
         // A token with the administrator tag can create keys.
         Authentication::On if config.accepts_tokens() => {}
-        Authentication::On if keys.is_empty() && has_login => tracing::info!(
+        Authentication::On if !administrators.remain_without_users(is_disabled) => tracing::warn!(
+            "authentication is on, but there is neither an administrator nor a superadmin key: set \
+             auth.bootstrap_apikey_file (--auth-bootstrap-apikey-file) to a file with a new secret \
+             of at least 32 characters, and restart; that secret is then a superadmin key"
+        ),
+        Authentication::On if keys.is_empty() => tracing::info!(
             "authentication is on, and Fila and Amaquet clients need an API key: create one with \
              `tanda key create NAME --superadmin --user ADMINISTRATOR`"
-        ),
-        Authentication::On if keys.iter().find(is_root).is_none() && !has_login => tracing::warn!(
-            "authentication is on, but no API key is a superadmin, so no keys can be created: \
-             set auth.bootstrap_apikey_file to a file with a new secret"
         ),
         Authentication::Off if !keys.is_empty() => tracing::warn!(
             keys = keys.len(),

@@ -64,7 +64,9 @@ fn check_exposure(config: &Config, public: &[&str], report: &mut Report) {
     let doubt = match config.auth_enabled {
         Authenticate::True => None,
         Authenticate::Auto if has_key || config.bind_requires_credentials() => None,
-        Authenticate::Auto => Some(", unless the data directory has had a bootstrap key"),
+        Authenticate::Auto => {
+            Some(", unless the data directory has had a bootstrap key or lacked guest")
+        }
         Authenticate::False => Some(""),
     };
     if let Some(doubt) = doubt {

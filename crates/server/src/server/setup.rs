@@ -5,13 +5,14 @@
 
 use std::{future::pending, sync::Arc, time::Duration};
 
-use tanda_management::definitions;
-use tanda_model::{ClusterView, OwnState, VhostId};
+use tanda_management::definitions::{self, ConfiguredUsers};
+use tanda_model::{ClusterView, Feature, OwnState, VhostId};
 use tanda_runtime::{
+    client::LocalClient,
     config::ConfiguredSecret,
     login::{
         keys::{self, BootstrapError},
-        users::{self, GuestRules},
+        users::{self, Authenticator, GuestRules},
     },
 };
 use tokio::{sync::watch, time::sleep};
@@ -51,6 +52,14 @@ impl Setup {
             created.map_err(StartError::Bootstrap)?;
         }
         let users = authenticator.newest().users;
+        let failed_file = |problem| StartError::Definitions {
+            path: config.load_definitions.clone().unwrap_or_default(),
+            problem,
+        };
+        if !users.is_seeded() {
+            let created = definitions::create_defined_guest(config, client).await;
+            created.map_err(failed_file)?;
+        }
         if !users::seed(client, &users, config.default_user.as_ref()).await {
             return Err(StartError::Bootstrap(BootstrapError::Storage));
         }
@@ -61,14 +70,19 @@ impl Setup {
             client,
             authenticator,
         };
-        let created = definitions::ensure_users(&config.users, broker).await;
-        created.map_err(StartError::Users)?;
+        let configured = ConfiguredUsers::read(&config.users).map_err(StartError::Users)?;
+        let is_recorded = configured.apply(&users, broker).await;
+        if !is_recorded.map_err(StartError::Users)? {
+            let authenticator = Arc::clone(authenticator);
+            tokio::spawn(record_once_finalized(
+                configured,
+                client.clone(),
+                authenticator,
+            ));
+        }
         if let Some(path) = &config.load_definitions {
             let loaded = definitions::load_file(path, config, broker).await;
-            loaded.map_err(|problem| StartError::Definitions {
-                path: path.clone(),
-                problem,
-            })?;
+            loaded.map_err(failed_file)?;
         }
         self.advise();
         self.open(fila_vhost);
@@ -154,7 +168,7 @@ impl Setup {
             ..
         } = &self.deps;
         let (authentication, newest) = (authenticator.authentication(), authenticator.newest());
-        keys::advise(config, authentication, &newest.keys, clock.wall_now());
+        keys::advise(config, authentication, &newest, clock.wall_now());
         let names = self.deps.addresses.iter().map(|(name, _)| *name);
         let warning = users::open_listeners_warning(config, authentication, &newest.users, names);
         if let Some(warning) = warning {
@@ -180,6 +194,30 @@ impl Setup {
             self.deps.shard.note_serving();
             self.deps.gate.open(fila_vhost);
         }
+    }
+}
+
+/// Without this record, the next start could not tell which entries of `[[users]]` have changed.
+async fn record_once_finalized(
+    configured: ConfiguredUsers,
+    client: LocalClient,
+    authenticator: Arc<Authenticator>,
+) {
+    let Some(mut view) = client.cluster() else {
+        return;
+    };
+    let finalized = view.wait_for(|it| Feature::AppliedUsers.is_in(it.version));
+    if finalized.await.is_err() {
+        return;
+    }
+    let broker = definitions::Broker {
+        client: &client,
+        authenticator: &authenticator,
+    };
+    if let Err(problem) = configured.record(broker).await {
+        tracing::warn!(
+            "cannot record [[users]]: {problem}; restart this node before you edit them"
+        );
     }
 }
 

@@ -36,7 +36,7 @@ pub enum StartError {
     #[error("{0}")]
     Tls(#[source] TlsFileError),
     /// The configured users cannot be created.
-    #[error("cannot create [[users]]: {0}")]
+    #[error("cannot apply [[users]]: {0}")]
     Users(String),
     /// Fila's virtual host cannot be created.
     #[error("cannot create fila.vhost: {0}")]

@@ -1,6 +1,9 @@
 //! Converts API key replies to result frames and audit events.
 
-use tanda_model::{AclOf, ApiKeyInfo, ApiKeyNotFound, CreateApiKeyError, Millis, SetAclError};
+use tanda_model::{
+    AclOf, Administrators, ApiKeyInfo, ApiKeyNotFound, CreateApiKeyError, Millis, Removal,
+    SetAclError,
+};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::keys::{
     self, CreateApiKeyResult, GetAclResult, ListApiKeysResult, RevokeApiKeyResult, SetAclResult,
@@ -12,14 +15,19 @@ use super::on_keys::{KeysCall, name_of};
 use super::slots::{PendingRequest, RequestKind};
 use crate::audit::AuditOutcome;
 
-pub(super) fn revoked(
-    link: &mut Link,
-    entry: &PendingRequest,
-    result: &Result<ApiKeyInfo, ApiKeyNotFound>,
-) {
-    let error_code = code_of(result.as_ref(), |_| ErrorCode::ApiKeyNotFound);
-    let (id, key) = (entry.request_id, result.as_ref().ok());
+pub(super) fn revoked(link: &mut Link, entry: &PendingRequest, outcome: &Removal<ApiKeyInfo>) {
+    let (key, error_code) = match outcome {
+        Removal::Done(key) => (Some(key), ErrorCode::Ok),
+        Removal::NotFound => (None, ErrorCode::ApiKeyNotFound),
+        Removal::LastAdministrator => (None, ErrorCode::Forbidden),
+    };
+    let id = entry.request_id;
     note_change(link, entry, "RevokeApiKey", key, error_code);
+    if *outcome == Removal::LastAdministrator {
+        // The result has no room for a text.
+        let text = format!("{}; {}", Administrators::NONE_LEFT, Administrators::HINT);
+        return link.outbound.error(id, error_code, &text, &[]);
+    }
     link.outbound.body(id, &RevokeApiKeyResult { error_code });
 }
 

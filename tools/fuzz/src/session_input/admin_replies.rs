@@ -7,9 +7,9 @@ use tanda_model::{
     BucketStats, CheckScriptsError, ClusterStatus, CreateApiKeyError, CreateQueueError, Defaults,
     DeleteQueueError, Grant, KeyKind, KeyPart, KeyStats, Millis, MissingThrottleKey, Permission,
     PermissionError, PutUserError, QueueCounts, QueueDetails, QueueExplanation, QueueNotFound,
-    QueueSpec, QueueStats, QueueSummary, Rebalancing, RedriveError, Redriven, RuntimeConfigError,
-    SetAclError, ThrottleLimit, ThrottleNotFound, ThrottleStats, ThrottleSummary, UpdateQueueError,
-    UserNotFound, UserReply,
+    QueueSpec, QueueStats, QueueSummary, Rebalancing, RedriveError, Redriven, Removal,
+    RuntimeConfigError, SetAclError, ThrottleLimit, ThrottleNotFound, ThrottleStats,
+    ThrottleSummary, UpdateQueueError, UserReply,
 };
 
 use super::topology_replies;
@@ -129,9 +129,9 @@ const BOOTSTRAPPED: Generator = |script| {
     let (key, replaced) = (key(script), Some(ApiKeyId(script.u64())));
     AdminReply::Bootstrapped(Ok(Bootstrapped::Made { key, replaced }))
 };
-const KEY_REVOKED: Generator = |script| AdminReply::ApiKeyRevoked(Ok(key(script)));
+const KEY_REVOKED: Generator = |script| AdminReply::ApiKeyRevoked(Removal::Done(key(script)));
 const KEY_UNKNOWN: Generator = |script| match script.pick(2) {
-    0 => AdminReply::ApiKeyRevoked(Err(ApiKeyNotFound)),
+    0 => AdminReply::ApiKeyRevoked(Removal::NotFound),
     _ => AdminReply::Acl(Err(ApiKeyNotFound)),
 };
 const KEYS: Generator = |script| {
@@ -147,8 +147,8 @@ const USER: Generator = |script| {
         0 => UserReply::Put(Ok(true)),
         1 => UserReply::Put(Err(PutUserError::Storage)),
         2 => UserReply::Seeded(Ok(false)),
-        3 => UserReply::Deleted(Ok(())),
-        4 => UserReply::Deleted(Err(UserNotFound)),
+        3 => UserReply::Deleted(Removal::Done(())),
+        4 => UserReply::Deleted(Removal::NotFound),
         5 => UserReply::Rehashed(true),
         6 => UserReply::PermissionsChanged(Ok(())),
         _ => UserReply::PermissionsChanged(Err(PermissionError::VhostNotFound)),

@@ -53,17 +53,19 @@ fn build() -> Vec<Arc<ApiKeyTable>> {
         ("root", None),
         ("some", None),
         ("late", Some(START.after_ms(60_000))),
+        // The last superadmin key cannot be revoked.
+        ("spare", None),
     ] {
         let (id, _) = ask(AdminRequest::CreateApiKey(Box::new(NewApiKey {
             name: name.to_owned(),
             expires_at,
-            is_superadmin: name == "root",
+            is_superadmin: matches!(name, "root" | "spare"),
             hash: ApiKeyHash::of(name.as_bytes()),
         })));
         ids.push(id.unwrap_or_default());
     }
-    let [root, some, late] = ids.as_slice() else {
-        unreachable!("three keys were made, not {ids:?}");
+    let [root, some, late, _] = ids.as_slice() else {
+        unreachable!("four keys were made, not {ids:?}");
     };
     let all = [Permission::Produce, Permission::Consume, Permission::Admin];
     let mut grant = |id: &String, permissions: &[Permission], pattern: &str| {

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use tanda_model::{
     AclOf, ApiKey, ApiKeyHash, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, Bootstrapped,
-    CreateApiKeyError, Grant, Millis, NewApiKey, SetAclError, VhostId, VhostInfo,
+    CreateApiKeyError, Grant, Millis, NewApiKey, Removal, SetAclError, VhostId, VhostInfo,
 };
 
-use super::Decision;
+use super::{Decision, administrators};
 use crate::leader::store::QueueStore;
 use crate::record::api_keys::ApiKeyRecord;
 
@@ -65,9 +65,14 @@ impl ApiKeyAdmin<'_> {
         Ok(Decision::new(records, reply))
     }
 
-    pub(crate) fn revoke(&self, id: &str) -> Result<Decision<ApiKeyInfo>, ApiKeyNotFound> {
-        let key = self.find(id).ok_or(ApiKeyNotFound)?;
-        Ok(Decision::new([ApiKeyRecord::Revoked(key.id)], key.into()))
+    pub(crate) fn revoke(&self, now: Millis, id: &str) -> Decision<Removal<ApiKeyInfo>> {
+        let Some(key) = self.find(id) else {
+            return Decision::unchanged(Removal::NotFound);
+        };
+        if administrators(self.0, now).is_some_and(|it| it.depend_on_key(key.id)) {
+            return Decision::unchanged(Removal::LastAdministrator);
+        }
+        Decision::new([ApiKeyRecord::Revoked(key.id)], Removal::Done(key.into()))
     }
 
     /// Revokes the keys of a virtual host, so that they never apply to a later one of its name.

@@ -17,8 +17,8 @@ use tanda_model::ids::ExchangeId;
 use tanda_model::manage::quotas::{ChangeQuota, Reply, Request};
 use tanda_model::typed::DataType;
 use tanda_model::{
-    AdminReply, BindingSpec, ConfigRequest, ExchangeSpec, PublishError, Quota, ReplyTo,
-    TopologyCode, TopologyError, VhostId,
+    AdminReply, Administrators, BindingSpec, ConfigRequest, ExchangeSpec, Feature, Millis,
+    PublishError, Quota, ReplyTo, TopologyCode, TopologyError, VhostId,
 };
 use tanda_routing::{Topology, TopologyRecord};
 
@@ -303,6 +303,16 @@ impl Catalog<'_> {
         }
         Ok(before)
     }
+}
+
+/// The logins of which one must remain; `None` while a node could not read the refusal.
+fn administrators(store: &QueueStore, wall_now: Millis) -> Option<Administrators<'_>> {
+    let is_checked = store.config().supports(Feature::LastAdministrator);
+    is_checked.then(|| Administrators {
+        users: store.users().table(),
+        keys: store.api_keys().table(),
+        now: wall_now,
+    })
 }
 
 /// Whether a change must survive a restart. `topology` is the state before the change.

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_model::{
-    NewTopicPermissions, NewUser, NewVhostPermissions, PasswordChange, PasswordHash,
-    PermissionError, PutUserError, User, UserId, UserNotFound, UserReply, UserRequest,
-    VhostPermissions,
+    ADMINISTRATOR, Administrators, Millis, NewTopicPermissions, NewUser, NewVhostPermissions,
+    PasswordChange, PasswordHash, PermissionError, PutUserError, Removal, User, UserId, UserReply,
+    UserRequest, VhostPermissions,
 };
 use tanda_routing::DEFAULT_VHOST;
 
-use super::Decision;
+use super::{Decision, administrators};
 use crate::leader::store::QueueStore;
 use crate::record::users::UserRecord;
 
@@ -23,10 +23,13 @@ const HASH_BYTES_MAX: usize = 1024;
 pub(crate) struct UserAdmin<'a>(pub(crate) &'a QueueStore);
 
 impl UserAdmin<'_> {
-    pub(crate) fn decide(&self, request: UserRequest) -> Decision<UserReply> {
+    pub(crate) fn decide(&self, now: Millis, request: UserRequest) -> Decision<UserReply> {
         let changed = UserReply::PermissionsChanged;
         match request {
-            UserRequest::Put(new) => Decision::flatten(self.put(*new), UserReply::Put),
+            UserRequest::Put(new) => {
+                let checked = self.check_tags(now, &new);
+                Decision::flatten(checked.and_then(|()| self.put(*new)), UserReply::Put)
+            }
             UserRequest::Seed(new) => Decision::flatten(self.seed(*new), UserReply::Seeded),
             UserRequest::Rehash { user, from, to } => {
                 let record = self.rehash(&user, &from, to);
@@ -34,7 +37,10 @@ impl UserAdmin<'_> {
                 Decision::new(record, reply)
             }
             UserRequest::Delete { name } => {
-                Decision::flatten(self.delete(&name), UserReply::Deleted)
+                let outcome = self.check_deletion(now, &name);
+                let record =
+                    (outcome == Removal::Done(())).then(|| UserRecord::Deleted(name.into()));
+                Decision::new(record, UserReply::Deleted(outcome))
             }
             UserRequest::SetPermissions(new) => {
                 Decision::flatten(self.set_permissions(*new), changed)
@@ -128,7 +134,8 @@ impl UserAdmin<'_> {
             next_id += 1;
         }
         let seeded = UserRecord::Counters {
-            next_id,
+            // No later guest may pass for the initial one.
+            next_id: next_id.max(UserId::FIRST.0 + 1),
             is_seeded: true,
         };
         decision.records.push(seeded.into());
@@ -143,9 +150,29 @@ impl UserAdmin<'_> {
         (before == *from).then(|| UserRecord::Put(user.into()))
     }
 
-    fn delete(&self, name: &str) -> Result<Decision, UserNotFound> {
-        self.0.users().table().find(name).ok_or(UserNotFound)?;
-        Ok(Decision::new([UserRecord::Deleted(name.into())], ()))
+    fn check_deletion(&self, now: Millis, name: &str) -> Removal {
+        match self.0.users().table().find(name) {
+            None => Removal::NotFound,
+            Some(user) if self.is_needed(now, user) => Removal::LastAdministrator,
+            Some(_) => Removal::Done(()),
+        }
+    }
+
+    /// Refuses to take the tag from the last administrator.
+    fn check_tags(&self, now: Millis, new: &NewUser) -> Result<(), PutUserError> {
+        let lacks_tag = |tags: &Vec<String>| tags.iter().all(|it| it != ADMINISTRATOR);
+        let before = self.0.users().table().find(&new.name);
+        if new.tags.as_ref().is_some_and(lacks_tag)
+            && before.is_some_and(|it| it.has_tag(ADMINISTRATOR) && self.is_needed(now, it))
+        {
+            let problem = format!("{}; {}", Administrators::NONE_LEFT, Administrators::HINT);
+            return Err(PutUserError::Invalid { problem });
+        }
+        Ok(())
+    }
+
+    fn is_needed(&self, now: Millis, user: &User) -> bool {
+        administrators(self.0, now).is_some_and(|all| all.depend_on_users(|it| it.id == user.id))
     }
 
     fn set_permissions(&self, new: NewVhostPermissions) -> Result<Decision, PermissionError> {

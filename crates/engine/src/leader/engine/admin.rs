@@ -148,16 +148,16 @@ impl Engine {
                 catalog!(self).try_change(cx, |it| ApiKeyAdmin(it).bootstrap(wall, hash)),
             ),
             AdminRequest::RevokeApiKey { id } => AdminReply::ApiKeyRevoked(
-                catalog!(self).try_change(cx, |it| ApiKeyAdmin(it).revoke(&id)),
+                catalog!(self).change(cx, |it| ApiKeyAdmin(it).revoke(wall, &id)),
             ),
             AdminRequest::ListApiKeys => AdminReply::ApiKeys(ApiKeyAdmin(&self.core).list()),
             AdminRequest::SetAcl { id, grants } => AdminReply::AclSet(
                 catalog!(self).try_change(cx, |it| ApiKeyAdmin(it).set_acl(&id, grants)),
             ),
             AdminRequest::GetAcl { id } => AdminReply::Acl(ApiKeyAdmin(&self.core).acl(&id)),
-            AdminRequest::User(request) => {
-                AdminReply::User(catalog!(self).change(cx, |it| UserAdmin(it).decide(request)))
-            }
+            AdminRequest::User(request) => AdminReply::User(
+                catalog!(self).change(cx, |it| UserAdmin(it).decide(wall, request)),
+            ),
             AdminRequest::OpenVhost { name } => {
                 AdminReply::Vhost(VhostAdmin(&self.core).open(&name))
             }

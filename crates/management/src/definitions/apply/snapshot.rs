@@ -31,6 +31,7 @@ pub(super) struct Snapshot {
     pub(super) vhosts: BTreeMap<String, (VhostId, VhostMetadata)>,
     /// Only those of the virtual host that is pruned.
     pub(super) implicit_exchanges: Vec<String>,
+    has_superadmin_key: bool,
     cluster_version: u16,
     pub(super) is_replicated: bool,
 }
@@ -48,6 +49,7 @@ impl Snapshot {
         Ok(Self {
             contents: Contents::read(client, &infos).await?,
             export: export(client, &principals, config).await?,
+            has_superadmin_key: broker.authenticator.has_superadmin_key(),
             cluster_version: client.cluster_version(),
             is_replicated: client.is_replicated(),
             users: Arc::clone(&principals.users),
@@ -64,7 +66,7 @@ impl Snapshot {
 
     /// An engine in memory with these definitions. This blocks.
     pub(super) fn copy(&self, config: &Config) -> Result<DryRun, String> {
-        let mut copy = DryRun::copy_of(config, &self.export)?;
+        let mut copy = DryRun::copy_of(config, &self.export, self.has_superadmin_key)?;
         copy.cluster_version = self.cluster_version;
         copy.is_replicated = self.is_replicated;
         for name in self.vhosts.keys() {

@@ -142,6 +142,7 @@ async fn dry_run(
         definitions::dry_run(
             &state.config,
             &current,
+            state.authenticator.has_superadmin_key(),
             state.client.cluster_version(),
             state.client.is_replicated(),
             document,

@@ -11,12 +11,12 @@ use tanda_api::{
     topology::Listing,
 };
 use tanda_model::{
-    ApiKey, ApiKeyNotFound, CreateApiKeyError, Grant, Millis, NewApiKey, Permission, SetAclError,
-    admin::admin_call,
+    ApiKey, CreateApiKeyError, Grant, Millis, NewApiKey, Permission, SetAclError, admin::admin_call,
 };
 use tanda_runtime::host::random;
 use tanda_session::secret::Secret;
 
+use crate::http::access::users::removed;
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{
@@ -75,8 +75,7 @@ fn key_json(key: &ApiKey) -> key::ApiKey {
 async fn revoke(state: Api, auth: AuthContext, Path(id): Path<String>) -> EmptyAnswer {
     auth.require_superadmin("RevokeApiKey")?;
     let request = admin_call::RevokeApiKey { id };
-    let revoked = state.client.ask(request).await?;
-    let key = revoked.map_err(|ApiKeyNotFound| no_key())?;
+    let key = removed(state.client.ask(request).await?, no_key)?;
     auth.audit_success("RevokeApiKey", &format!("{} {}", key.id, key.name));
     Ok(StatusCode::NO_CONTENT)
 }

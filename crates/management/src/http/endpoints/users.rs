@@ -15,11 +15,11 @@ use tanda_api::{
     user::{self, Authenticate, Authenticated, BulkDelete, PutUser, Whoami},
 };
 use tanda_model::{
-    NewUser, PasswordChange, PasswordHash, PutUserError, QuotaTable, Subject, User, UserNotFound,
-    admin::admin_call,
+    Administrators, NewUser, PasswordChange, PasswordHash, PutUserError, QuotaTable, Removal,
+    Subject, User, admin::admin_call,
 };
 use tanda_runtime::{
-    credentials::{password, tag_warning},
+    credentials::{Principals, password, tag_warning},
     login::users::Authenticator,
 };
 use tanda_session::login::{Login, LoginError, Password, Proof};
@@ -27,7 +27,7 @@ use tanda_session::login::{Login, LoginError, Password, Proof};
 use crate::admin::Admin;
 use crate::http::access::{
     quotas,
-    users::{find, users},
+    users::{find, last_administrator, removed, users},
 };
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
@@ -232,8 +232,7 @@ fn tags_of(body: &PutUser) -> Result<Option<Vec<String>>, Problem> {
 async fn remove(state: Api, auth: AuthContext, Path(name): Path<String>) -> EmptyAnswer {
     auth.require_superadmin("DeleteUser")?;
     let request = admin_call::DeleteUser { name: name.clone() };
-    let result = state.client.ask(request).await?;
-    result.map_err(|UserNotFound| no_user(&name))?;
+    removed(state.client.ask(request).await?, || no_user(&name))?;
     auth.audit_success("DeleteUser", &name);
     Ok(StatusCode::NO_CONTENT)
 }
@@ -244,12 +243,20 @@ async fn bulk_delete(state: Api, auth: AuthContext, body: BufferedBody) -> Empty
     let body: BulkDelete = object(&body)?;
     let names = body.users.valid();
     let names = names.ok_or_else(|| bad("\"users\" must be an array of user names"))?;
-    let known = state.authenticator.newest().users;
-    let names = names.iter().filter(|name| known.find(name).is_some());
-    for name in names.collect_tree::<BTreeSet<_>>() {
-        let request = admin_call::DeleteUser { name: name.clone() };
-        if state.client.ask(request).await?.is_ok() {
-            auth.audit_success("DeleteUser", name);
+    let Principals { users, keys, .. } = &state.authenticator.newest();
+    let names = names.iter().filter(|name| users.find(name).is_some());
+    let names: BTreeSet<_> = names.map(String::as_str).collect_tree();
+    // The engine refuses only the last deletion, after the others have happened.
+    let now = state.clock.wall_now();
+    if (Administrators { users, keys, now }).depend_on_users(|it| names.contains(&*it.name)) {
+        return Err(last_administrator());
+    }
+    for name in names {
+        let request = admin_call::DeleteUser { name: name.into() };
+        match state.client.ask(request).await? {
+            Removal::Done(()) => auth.audit_success("DeleteUser", name),
+            Removal::NotFound => {}
+            Removal::LastAdministrator => return Err(last_administrator()),
         }
     }
     Ok(StatusCode::NO_CONTENT)

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tanda_model::{ApiKey, Caller, Permission, Restriction, Subject, User, VhostInfo};
 use tanda_runtime::login::oauth::Token;
-use tanda_session::login::{Identity, Role};
+use tanda_session::login::{Authentication, Identity, Role};
 
 use self::credential::SessionCredential;
 use super::deps::ApiDeps;
@@ -198,7 +198,11 @@ impl Principal {
 
     /// The principal with its current permissions; `None` if its credentials are no longer valid.
     pub(crate) fn renew(&self, deps: &ApiDeps) -> Option<Self> {
-        SessionCredential::of(self).map_or_else(|| Some(self.clone()), |it| it.principal(deps))
+        let is_open = deps.authenticator.authentication() == Authentication::Off;
+        match SessionCredential::of(self) {
+            Some(credential) => credential.principal(deps),
+            None => is_open.then(|| self.clone()),
+        }
     }
 
     pub(crate) const fn key(&self) -> Option<&Arc<ApiKey>> {

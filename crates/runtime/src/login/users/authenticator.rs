@@ -6,7 +6,9 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tanda_model::{ApiKeyTable, PasswordHash, User, UserId, admin::admin_call::Rehash};
+use tanda_model::{
+    Administrators, ApiKeyTable, PasswordHash, User, UserId, admin::admin_call::Rehash,
+};
 use tanda_session::{
     access_token::{TokenError, is_jwt},
     login::{Authentication, Identity, Login, LoginError, Proof},
@@ -78,14 +80,9 @@ impl Authenticator {
         self.guest_rules.get_or_init(rules);
     }
 
-    /// Whether clients need credentials now. In a cluster it can turn on while the node runs.
+    /// Whether clients need credentials now. It can turn on while the node runs, but never off.
     pub fn authentication(&self) -> Authentication {
-        let when = self.rules.requires_credentials;
-        if when.applies(&self.principals.borrow().keys) {
-            Authentication::On
-        } else {
-            Authentication::Off
-        }
+        self.rules.authentication(&self.principals.borrow())
     }
 
     /// Whether guest may log in with the default password.
@@ -103,6 +100,13 @@ impl Authenticator {
             && keys.is_empty()
             && self.tokens.is_none()
             && self.guest_rules.get().is_some_and(is_local)
+    }
+
+    /// Whether an API key that has not expired is a superadmin.
+    pub fn has_superadmin_key(&self) -> bool {
+        let Principals { users, keys, .. } = &self.newest();
+        let now = self.clock.wall_now();
+        Administrators { users, keys, now }.remain_without_users(|_| true)
     }
 
     /// The current users and keys.

@@ -1,11 +1,10 @@
 //! The warning that users do not protect every listener.
 
-use tanda_model::{User, UserTable};
+use tanda_model::UserTable;
 use tanda_session::fila::Authentication;
 
 use crate::{
     config::{ClientAuth, Config},
-    credentials::GUEST,
     login::keys,
 };
 
@@ -20,7 +19,7 @@ pub fn open_listeners_warning<'a>(
     users: &UserTable,
     listeners: impl Iterator<Item = &'a str>,
 ) -> Option<String> {
-    if authentication == Authentication::On || users.iter().all(|user| is_seeded_guest(user)) {
+    if authentication == Authentication::On || users.iter().all(|user| user.is_unchanged_guest()) {
         return None;
     }
     let needs_certificate =
@@ -38,9 +37,4 @@ pub fn open_listeners_warning<'a>(
             keys::how_to_require_credentials(config.auth_enabled)
         )
     })
-}
-
-/// Password versions count from 1 across all users.
-fn is_seeded_guest(user: &User) -> bool {
-    &*user.name == GUEST && user.password_version == 1
 }

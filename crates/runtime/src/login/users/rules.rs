@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use tanda_model::{ApiKeyTable, PasswordHash, UserTable};
+use tanda_session::login::Authentication;
 
 use crate::{
     config::{Authenticate, Config},
     credentials::{
-        GUEST,
+        GUEST, Principals,
         password::{self, PasswordMatch},
     },
 };
@@ -48,6 +49,15 @@ impl When {
 }
 
 impl Rules {
+    pub(crate) fn authentication(&self, principals: &Principals) -> Authentication {
+        let when = self.requires_credentials;
+        let lacks_guest = when != When::Never && principals.users.has_lacked_guest();
+        match lacks_guest || when.applies(&principals.keys) {
+            true => Authentication::On,
+            false => Authentication::Off,
+        }
+    }
+
     /// The rules that the configuration sets.
     pub fn of(config: &Config) -> Self {
         Self {

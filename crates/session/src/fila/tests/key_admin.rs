@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use tanda_model::{
     AclOf, AdminReply, AdminRequest, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, CreateApiKeyError,
-    Event, Grant, Millis, Permission, Request, SetAclError,
+    Event, Grant, Millis, Permission, Removal, Request, SetAclError,
 };
 use tanda_wire::fila::keys::{
     ApiKeyInfo as Listed, CreateApiKey, CreateApiKeyResult, GetAcl, GetAclResult, ListApiKeys,
@@ -176,8 +176,8 @@ fn revoke_and_list() {
     let (_, request) = ask(&mut peer, &revoke);
     assert!(matches!(request, AdminRequest::RevokeApiKey { id } if id == "k7"));
     let results = [
-        (Ok(info()), ErrorCode::Ok),
-        (Err(ApiKeyNotFound), ErrorCode::ApiKeyNotFound),
+        (Removal::Done(info()), ErrorCode::Ok),
+        (Removal::NotFound, ErrorCode::ApiKeyNotFound),
     ];
     for (result, error_code) in results {
         let frame = answer(&mut peer, &revoke, AdminReply::ApiKeyRevoked(result));

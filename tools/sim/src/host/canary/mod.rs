@@ -78,7 +78,10 @@ impl CanaryCounters {
                     expires_at: None,
                     is_superadmin: false,
                 };
-                let (token, answer) = (reply.token, AdminReply::ApiKeyRevoked(Ok(info)));
+                let (token, answer) = (
+                    reply.token,
+                    AdminReply::ApiKeyRevoked(tanda_model::Removal::Done(info)),
+                );
                 let reply_of = Box::new(answer);
                 return Some((
                     reply.conn.0,
