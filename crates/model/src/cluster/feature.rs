@@ -37,6 +37,10 @@ features! {
     OptionRefusals since 7,
     /// A tenant can be paused in a whole virtual host.
     TenantPauses since 7,
+    /// The removal of a user or an API key can be refused, because it is the last administrator.
+    LastAdministrator since 7,
+    /// Parameters record which entries of `[[users]]` each node has applied.
+    AppliedUsers since 7,
 }
 
 impl Feature {
