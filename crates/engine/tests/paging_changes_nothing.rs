@@ -11,11 +11,13 @@ use crate::harness::{CONN, Harness, Msg, batch, delivered_ids};
 use crate::harness::{build, replica::saving_memory};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
+use tanda_model::manage::settings::ChangeSettings;
+use tanda_model::settings::{Changes, Setting};
 use tanda_model::{
-    AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, EngineConfig, Event, KeyKind,
-    KeyPart, LeaseMode, MessageId, MissingOrderingKey, Ordering, Output, Overflow, QueueCounts,
-    QueueEvent, QueueRequest, QueueSpec, Reclassify, ReplyTo, Request, ScriptFailure, Settlement,
-    SubId, SubRequest, VhostId,
+    AdminCall, AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, EngineConfig, Event,
+    KeyKind, KeyPart, LeaseMode, MessageId, MissingOrderingKey, Ordering, Output, Overflow,
+    QueueCounts, QueueEvent, QueueRequest, QueueSpec, Reclassify, ReplyTo, Request, ScriptFailure,
+    Settlement, SubId, SubRequest, VhostId,
 };
 
 struct Random(SplitMix64);
@@ -116,6 +118,16 @@ impl Twins {
         };
         paged.create(spec.clone());
         plain.create(spec);
+        // Messages of different keys that expire in one step are dead-lettered in any order.
+        for name in QUEUES.into_iter().chain([CLASSIFIED]) {
+            let request = ChangeSettings {
+                vhost: VhostId::DEFAULT,
+                name: name.to_owned(),
+                changes: Changes(vec![(Setting::DeadLetterOn, Some("failure".into()))]),
+            };
+            paged.admin(request.clone().into_request());
+            plain.admin(request.into_request());
+        }
         Self {
             paged,
             plain,

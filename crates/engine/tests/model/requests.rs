@@ -143,7 +143,7 @@ impl Model {
         None
     }
 
-    /// Drops the oldest ready or delayed messages while the queue is over its limit. Messages
+    /// Dead-letters the oldest ready or delayed messages while the queue is over its limit. Messages
     /// blocked by their group are skipped.
     pub(crate) fn drop_heads(&mut self, name: &str) {
         let max = self.queue(name).unwrap().config.max_length;
@@ -158,8 +158,7 @@ impl Model {
             let Some(oldest) = oldest.filter(|_| queue.depth() > max.messages) else {
                 return;
             };
-            queue.take_out(oldest, 0);
-            self.forget(name, oldest);
+            self.dead_letter(name, &[oldest]);
         }
     }
 

@@ -236,7 +236,8 @@ fn expiry_memory_is_counted_and_released() {
     let without = b.h.engine.memory_bytes() - before;
     let mut b = Broker::with(queue("jobs"));
     // The history, which has its own limit, would keep the expiries.
-    b.change("jobs", "history=off").unwrap();
+    b.change("jobs", "history=off dead-letter-on=failure")
+        .unwrap();
     let messages: Vec<_> = names.iter().map(|name| job(name).ttl(1_000)).collect();
     b.send(&messages);
     let with = b.h.engine.memory_bytes() - before;

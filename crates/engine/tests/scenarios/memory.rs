@@ -203,7 +203,7 @@ fn lanes_that_wait_while_the_others_expire() {
 #[test]
 fn retries_and_dead_letters() {
     check(
-        "max-attempts=2 dead-letter-exchange=amq.fanout",
+        "max-attempts=2 dead-letter-exchange=amq.fanout dead-letter-strategy=at-most-once",
         |h, burst| {
             let ids = burst.publish(h, |it| job(&it));
             subscribe(h, Vec::new());

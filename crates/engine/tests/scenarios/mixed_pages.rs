@@ -273,9 +273,10 @@ fn drop_head_keeps_the_newest_messages_of_every_kind_of_backlog() {
         b.fill(0..3_000, message);
         b.send(&(3_000..5_900).map(message).collect::<Vec<_>>());
         assert_eq!(b.held("jobs"), (3_000, 0), "{kind}");
+        assert_eq!(b.held("jobs.dlq"), (2_900, 0), "{kind}");
         for (n, is_kept) in [(2_899, false), (2_900, true), (5_899, true)] {
             assert_eq!(
-                b.status(n) != MessageStatus::Unknown,
+                b.status(n) != MessageStatus::DeadLettered,
                 is_kept,
                 "{kind}: {n}"
             );

@@ -88,7 +88,13 @@ fn expired_and_rejected_messages_are_counted() {
     let broker = ask(&mut h, ReadBroker {});
     for readings in [sample(&mut h, "q").readings(), &broker.queues] {
         let reasons: Vec<_> = readings.dead_letters().filter(|it| it.1 > 0).collect();
-        assert_eq!(reasons, [(DeadLetterReason::Rejected, 1)]);
+        assert_eq!(
+            reasons,
+            [
+                (DeadLetterReason::Rejected, 1),
+                (DeadLetterReason::Expired, 1)
+            ]
+        );
         assert_eq!(
             [Counter::Expire, Counter::Ack].map(|it| readings[it].total),
             [1, 0]

@@ -211,10 +211,10 @@ fn throttled_messages_are_purged_dropped_and_redriven() {
         b.settle("jobs", &[(name, tanda_model::Settlement::Reject)]);
     }
     b.throttled("d", "jobs.dlq", None, &[by_key(per("dead", 1, 1_000))]);
-    assert_eq!(b.order(), ["a"]);
-    assert_eq!(b.redrive("jobs.dlq", 0), 1);
+    assert_eq!(b.order(), ["b"]);
+    assert_eq!(b.redrive("jobs.dlq", 0), 2);
     b.advance(1_000);
-    assert_eq!(b.order(), ["c"]);
+    assert_eq!(b.order(), ["a"]);
 }
 
 #[test]

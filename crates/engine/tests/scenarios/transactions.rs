@@ -246,10 +246,10 @@ fn dead_lettering_and_overflow_follow_the_transaction() {
     let told = commit(&mut b, &[job("b"), job("c")], &done);
     assert_eq!(told.0, ["b", "c"]);
     assert_eq!(b.held("jobs"), (1, 0));
-    assert_eq!(b.counts("jobs.dlq").depth, 1);
+    assert_eq!(b.counts("jobs.dlq").depth, 2);
     b.restart(0);
     assert_eq!(b.held("jobs"), (1, 0));
-    assert_eq!(b.counts("jobs.dlq").depth, 1);
+    assert_eq!(b.counts("jobs.dlq").depth, 2);
     b.got();
     b.worker("w", "jobs", None);
     assert_eq!(b.order(), ["c"]);

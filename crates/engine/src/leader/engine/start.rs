@@ -56,8 +56,8 @@ impl Engine {
         replica.end_replay(end)?;
         let skipped_pages = replica.skipped_pages();
 
-        let mut ids =
-            MessageIds::new(replica.config.seed[0] ^ replica.config.seed[3].rotate_left(32));
+        let [a, _, _, d] = replica.config.seed;
+        let mut ids = MessageIds::new(a ^ d.rotate_left(32));
         ids.start_after(replica.newest_time());
         // The log has grown by more than one byte for each page id of earlier runs.
         replica.storage.last_page_id = replica.storage.last_page_id.max(end.0);
@@ -119,7 +119,7 @@ impl Engine {
         engine.calls.epoch = epoch;
         engine.core.change().route_changes_mut().start(epoch);
         granting!(engine).start_tokens(now, granted);
-        tenant_pauses!(engine).set_timer();
+
         reconfigurer!(engine).match_exchanges();
         engine.start_queues(cx)?;
         for slot in replica.freed {
@@ -133,6 +133,7 @@ impl Engine {
     /// One guard spans all queues, because starting a queue also changes its dead-letter queue,
     /// which may have no schedule yet.
     fn start_queues(&mut self, cx: &mut Cx<'_>) -> Result<(), ReplayError> {
+        tenant_pauses!(self).set_timer();
         let core = &mut *self.core.change();
         let vhosts = core.store.topology().vhosts();
         core.throttles.forget_deleted(|it| vhosts.contains_key(&it));

@@ -112,10 +112,9 @@ fn a_ttl_reaches_the_type_fila_only_from_a_policy_for_it() {
     assert_eq!(ttls(&mut b), [none, none, capped]);
     b.apply_policy(FILA, "", "message-ttl=9").unwrap();
     b.change("jobs", "message-ttl=5").unwrap();
-    assert_eq!(
-        ttls(&mut b),
-        [(Some(5), Source::Queue), (Some(9), Source::Policy), capped]
-    );
+    assert_eq!(ttls(&mut b), [(Some(5), Source::Queue), none, capped]);
+    b.change("jobs", "message-ttl=null").unwrap();
+    assert_eq!(ttls(&mut b), [(Some(9), Source::Policy), none, capped]);
 }
 
 #[test]

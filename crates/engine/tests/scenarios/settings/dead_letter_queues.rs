@@ -107,7 +107,7 @@ fn a_redrive_does_not_overfill_a_byte_limit() {
 fn a_job_queue_keeps_what_any_policy_makes_it_lose() {
     for apply_to in [ApplyTo::All, ApplyTo::Queues, ApplyTo::FilaQueues] {
         for kind in [PolicyKind::Regular, PolicyKind::Operator] {
-            let mut b = Broker::with_settings("");
+            let mut b = pair("", "");
             b.apply_policy((kind, apply_to), "^jobs", "max-length=1")
                 .unwrap();
             b.send(&jobs(["a", "b", "c"]));
@@ -124,7 +124,7 @@ fn a_job_that_expires_by_its_own_ttl_is_dropped_only_by_an_explicit_setting() {
         ("expect-drops=true", "a"),
         ("dead-letter-on=failure", ""),
     ] {
-        let mut b = Broker::with_settings(settings);
+        let mut b = pair(settings, "");
         b.send(&[job("a").ttl(5)]);
         b.advance(10);
         assert_eq!(b.take_all("jobs.dlq"), kept, "{settings}");
@@ -134,7 +134,9 @@ fn a_job_that_expires_by_its_own_ttl_is_dropped_only_by_an_explicit_setting() {
 #[test]
 fn a_job_queue_keeps_a_dead_letter_that_its_exchange_cannot_route() {
     for (strategy, waiting) in [("", 1), (" dead-letter-strategy=at-most-once", 0)] {
-        let mut b = Broker::with_settings(&format!("dead-letter-exchange=later{strategy}"));
+        let mut b = Broker::with_settings(&format!(
+            "queue-type=fila dead-letter-exchange=later{strategy}"
+        ));
         reject(&mut b, "a");
         assert_eq!(b.counts("jobs").dead_letters_waiting, waiting);
     }
@@ -144,7 +146,7 @@ fn a_job_queue_keeps_a_dead_letter_that_its_exchange_cannot_route() {
 fn only_a_pattern_that_spares_the_source_lets_a_policy_delete_dead_letters() {
     for limit in ["message-ttl=100", "max-length=0", "max-length-bytes=0"] {
         for (pattern, kept) in [("", "a"), ("^jobs", "a"), (r"\.dlq$", "")] {
-            let mut b = Broker::with_settings("");
+            let mut b = pair("", "");
             reject(&mut b, "a");
             b.apply_policy((PolicyKind::Regular, ApplyTo::FilaQueues), pattern, limit)
                 .unwrap();
@@ -157,7 +159,7 @@ fn only_a_pattern_that_spares_the_source_lets_a_policy_delete_dead_letters() {
 
 #[test]
 fn a_queue_with_dead_letters_is_not_empty() {
-    let mut b = Broker::with_settings("");
+    let mut b = pair("", "");
     reject(&mut b, "a");
     let client = b.client();
     let (_, text) = b.remove(client, "jobs", (false, true)).unwrap_err();

@@ -25,15 +25,20 @@ const PATHS: [Path; 5] = [
     Path::Redriven,
 ];
 
-fn set_policy(b: &mut Broker, pairs: &str) {
-    b.apply_policy((PolicyKind::Regular, ApplyTo::FilaQueues), "^jobs", pairs)
+fn set_policy(b: &mut Broker, path: Path, pairs: &str) {
+    let pattern = if path == Path::DeadLettered {
+        "dlq$"
+    } else {
+        "^jobs"
+    };
+    b.apply_policy((PolicyKind::Regular, ApplyTo::FilaQueues), pattern, pairs)
         .unwrap();
 }
 
 /// Returns the queue with the messages. Its TTL of 1 s, and their own of 9 s, start now.
 fn fill(b: &mut Broker, path: Path) -> &'static str {
     b.define_queue("jobs", "queue-type=fila").unwrap();
-    set_policy(b, "message-ttl=1000");
+    set_policy(b, path, "message-ttl=1000");
     let message = match path {
         Path::Delayed => job("m").delay(100),
         Path::OwnTtl => job("m").ttl(9_000),
@@ -78,7 +83,7 @@ fn a_message_expires_by_the_present_ttl_or_its_own() {
             if restarts > 0 {
                 b.restart(0);
             }
-            policies.iter().for_each(|it| set_policy(&mut b, it));
+            policies.iter().for_each(|it| set_policy(&mut b, path, it));
             let has_own = matches!(path, Path::OwnTtl | Path::DelayedWithOwnTtl);
             let ttl_ms = if has_own { ttl_ms.min(9_000) } else { ttl_ms };
             let case = format!("{path:?} {restarts} {policies:?}");

@@ -8,7 +8,10 @@ use crate::scenarios::broker::{Broker, job, queue};
 
 #[test]
 fn a_fila_queue_reads_the_priority_and_the_ttl() {
-    for mut b in [Broker::with_settings(""), Broker::with(queue("jobs"))] {
+    for mut b in [
+        Broker::with_settings("queue-type=fila"),
+        Broker::with(queue("jobs")),
+    ] {
         b.send(&[
             job("plain"),
             job("brief").header("tanda-ttl-ms", "10"),
@@ -26,10 +29,14 @@ fn an_option_that_the_queue_would_ignore_is_refused() {
     let brief = || job("a").header("tanda-ttl-ms", "10");
     for (settings, message, option) in [
         ("queue-type=classic", urgent(), "Priority"),
-        ("max-priority=0", urgent(), "Priority"),
-        ("priority-header=other", urgent(), "Priority"),
+        ("queue-type=fila max-priority=0", urgent(), "Priority"),
+        (
+            "queue-type=fila priority-header=other",
+            urgent(),
+            "Priority",
+        ),
         ("queue-type=quorum", brief(), "Ttl"),
-        ("ttl-header=other", brief(), "Ttl"),
+        ("queue-type=fila ttl-header=other", brief(), "Ttl"),
         (
             "dedup-key=[payload]",
             job("a").idempotency("k"),

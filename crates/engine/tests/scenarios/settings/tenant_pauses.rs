@@ -61,7 +61,7 @@ fn a_timed_pause_is_never_shortened_and_ends_by_itself() {
 
 #[test]
 fn a_pause_leaves_dead_letters_and_the_controls_of_a_queue() {
-    let mut b = Broker::with_settings("max-attempts=1");
+    let mut b = Broker::with_settings("queue-type=fila max-attempts=1");
     b.send(&[job("dead").key("a"), job("a1").key("a"), job("b1").key("b")]);
     b.take("jobs", fail(None));
     b.control("jobs", Some("b"), ControlChange::Pause(None))
