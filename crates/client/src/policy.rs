@@ -80,8 +80,9 @@ impl Default for ReconnectPolicy {
 /// How the client retries when the server is overloaded (`ChannelFull`).
 ///
 /// The server accepted no part of such a request, so retrying is safe. The client waits for the
-/// server's requested delay or its own exponential backoff, whichever is longer. Later messages may
-/// overtake those being retried.
+/// server's requested delay or its own exponential backoff, whichever is longer. Later messages to
+/// the same queue wait for the retry. A send fails without a retry if its tenant is at a limit, or
+/// if the server has stored a later one that was already in transit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OverloadRetry {
     pub(crate) tries_max: u32,

@@ -14,6 +14,7 @@ use crate::error::RequestError;
 use crate::fila::shell::Fila;
 use crate::fila::shell::job::{EnqueueJob, Job, Responder, SendResult};
 use crate::fila::shell::retry::Retry;
+use crate::fila::shell::send_order::Position;
 use crate::message::Message;
 use crate::message_id::MessageId;
 use crate::policy::OverloadRetry;
@@ -32,8 +33,8 @@ pub struct Receipt {
 ///
 /// Concurrent sends are batched without added latency: a frame carries whatever is queued when the
 /// connection is ready to write. Sequential sends, and consecutive `submit` calls from one task,
-/// keep their order unless the server is overloaded (see [`OverloadRetry`]) or the connection is
-/// lost in between.
+/// keep their order in each queue, also through [retries](OverloadRetry). Only a message that is
+/// [resent](Self::resend_after_loss) after an unknown outcome can follow a later one.
 ///
 /// ```no_run
 /// use tanda_client::{Client, Message};
@@ -205,6 +206,7 @@ impl Producer {
             retry: Retry::new(self.overload),
             is_repeatable: self.resends_after_loss && is_repeatable,
             gathers,
+            position: Position::new(encoded.queues),
             _permit: permit,
         }))
     }
@@ -214,6 +216,7 @@ impl Producer {
 struct Encoded {
     body: Bytes,
     count: usize,
+    queues: Vec<Arc<str>>,
     /// Indexes and errors of the omitted messages.
     refused: Vec<(usize, EncodeError)>,
 }
@@ -241,6 +244,7 @@ fn encode(messages: &[Message]) -> Encoded {
     Encoded {
         body: Bytes::from(body),
         count: messages.len() - refused.len(),
+        queues: messages.iter().map(|it| Arc::clone(&it.queue)).collect(),
         refused,
     }
 }

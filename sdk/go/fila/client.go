@@ -5,7 +5,7 @@
 // settlements share frames, but none waits for others to arrive.
 //
 // The client reconnects, follows the leaders of a cluster, and retries requests that an overloaded
-// or leaderless node has refused. Later messages may overtake one that is being retried.
+// or leaderless node has refused. Later messages to the same queue wait for the retry.
 //
 // A refusal is an [*Error]. The other errors wrap those of package [tanda], or of the context.
 package fila

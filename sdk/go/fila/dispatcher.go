@@ -1,10 +1,11 @@
 package fila
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"tanda.invalid/tanda"
@@ -24,16 +25,7 @@ type dispatcher struct {
 	pending link.Group
 	// Enqueues have their own slots, so that a blocked producer does not delay lease renewals.
 	enqueueSlots, otherSlots chan struct{}
-
-	mu      sync.Mutex
-	flights map[string]flight
-	landed  link.Cond
-}
-
-// flight is a queue's unanswered enqueues, which all use one connection to keep their order.
-type flight struct {
-	conn     *conn
-	requests int
+	order                    sendOrder
 }
 
 func newDispatcher(p *pool, limit int) *dispatcher {
@@ -42,7 +34,7 @@ func newDispatcher(p *pool, limit int) *dispatcher {
 		pool:         p,
 		enqueueSlots: make(chan struct{}, limit),
 		otherSlots:   make(chan struct{}, limit),
-		flights:      map[string]flight{},
+		order:        sendOrder{queues: map[string]*queueOrder{}},
 	}
 }
 
@@ -101,47 +93,11 @@ func (d *dispatcher) send(ctx context.Context, r *request) error {
 		if err == nil && r.prepare != nil {
 			err = r.prepare(c.mux)
 		}
-		if err == nil {
-			err = d.join(ctx, c, r)
-		}
-		if err != nil || c.send(r) == nil {
+		if err != nil {
 			return err
 		}
-		d.leave(r)
-	}
-}
-
-// join adds an enqueue to its queue's flight. After a change of route, it first waits for the
-// enqueues on the previous connection.
-func (d *dispatcher) join(ctx context.Context, c *conn, r *request) error {
-	if r.op != filawire.Enqueue {
-		return nil
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for {
-		if f := d.flights[r.queue]; f.conn == nil || f.conn == c {
-			d.flights[r.queue] = flight{c, f.requests + 1}
-			return nil
-		}
-		if err := d.landed.Wait(ctx, &d.mu); err != nil {
+		if sent, err := d.order.send(ctx, c, r); sent || err != nil {
 			return err
-		}
-	}
-}
-
-func (d *dispatcher) leave(requests ...*request) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, r := range requests {
-		if r.op != filawire.Enqueue {
-			continue
-		}
-		if f := d.flights[r.queue]; f.requests > 1 {
-			d.flights[r.queue] = flight{f.conn, f.requests - 1}
-		} else {
-			delete(d.flights, r.queue)
-			d.landed.Broadcast()
 		}
 	}
 }
@@ -149,6 +105,7 @@ func (d *dispatcher) leave(requests ...*request) {
 func (d *dispatcher) finish(r *request, err error) {
 	r.body, r.err = nil, r.failure(err)
 	r.updateLease()
+	d.order.finish(r)
 	close(r.done)
 	<-d.slots(r)
 	d.pending.Done()
@@ -166,7 +123,6 @@ func (d *dispatcher) answered(c *conn, b *batch) {
 	for _, hint := range b.hints {
 		d.pool.redirect(hint.Queue, hint.Addr)
 	}
-	d.leave(b.requests...)
 	for _, r := range b.requests {
 		d.finish(r, nil)
 	}
@@ -174,13 +130,12 @@ func (d *dispatcher) answered(c *conn, b *batch) {
 
 // failed retries the requests that allow it, together and in order, and fails the others.
 func (d *dispatcher) failed(c *conn, requests []*request, err error) {
-	d.leave(requests...)
 	if errors.Is(err, NodeNotReady) && !isInterruption(err) || errors.Is(err, AuthStateStale) {
 		d.pool.avoid(c)
 	}
 	refusal, ok := errors.AsType[*Error](err)
 	redirected := ok && refusal.Code == NotLeader
-	var retries []*request
+	var retries, ended []*request
 	var delay time.Duration
 	for _, r := range requests {
 		if redirected {
@@ -189,8 +144,14 @@ func (d *dispatcher) failed(c *conn, requests []*request, err error) {
 		if after, ok := r.retryAfter(err, time.Now(), d.pool.Wait); ok || r.persists(err) {
 			retries, delay = append(retries, r), max(delay, after)
 		} else {
-			d.finish(r, err)
+			ended = append(ended, r)
 		}
+	}
+	// A retry waits for those with lower numbers, so none of them may come after it.
+	slices.SortStableFunc(retries, func(a, b *request) int { return cmp.Compare(a.number, b.number) })
+	d.order.retry(retries, err)
+	for _, r := range ended {
+		d.finish(r, err)
 	}
 	d.startRetry(retries, delay, err)
 }
@@ -228,6 +189,8 @@ func (r *request) retryAfter(err error, now time.Time, wait time.Duration) (time
 	switch {
 	case r.uncertain && !r.repeatable:
 		return 0, false
+	case errors.As(err, &refusal) && refusal.Metadata["scope"] == "tenant":
+		return 0, false // A retry would hold back the enqueues of the queue's other tenants.
 	case errors.As(err, &refusal) && refusal.Code == ChannelFull:
 		r.overloads++
 		ms, _ := strconv.ParseUint(refusal.Metadata["retry_after_ms"], 10, 32)

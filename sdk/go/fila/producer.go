@@ -2,6 +2,7 @@ package fila
 
 import (
 	"context"
+	"slices"
 	"uuid"
 
 	"tanda.invalid/tanda/internal/filawire"
@@ -43,8 +44,9 @@ func (p Producer) Enqueue(ctx context.Context, m Message) (receipt Receipt, err 
 }
 
 // EnqueueAsync is Enqueue without the wait for the broker. It blocks while [Options.MaxInFlight]
-// requests are unanswered or there is no connection; ctx limits only that. Messages that one
-// goroutine sends to a queue keep their order, unless one is retried.
+// requests are unanswered, there is no connection, or an earlier message to the queue awaits a
+// retry; ctx limits only that. Messages that one goroutine sends to a queue keep their order,
+// unless one is resent after an unknown outcome.
 func (p Producer) EnqueueAsync(ctx context.Context, m Message) (*PendingEnqueue, error) {
 	r, end, err := p.request(ctx, m)
 	if err == nil {
@@ -89,6 +91,9 @@ func (p Producer) EnqueueBatch(ctx context.Context, messages []Message) []Result
 		} else {
 			last.body = append(last.body, r.body...)
 			last.items++
+			if !slices.Contains(last.queues, m.Queue) {
+				last.queues = append(last.queues, m.Queue)
+			}
 		}
 		last.indexes = append(last.indexes, i)
 	}
@@ -125,6 +130,7 @@ func (p Producer) request(ctx context.Context, m Message) (r *request, end func(
 	}
 	body := make([]byte, 0, len(m.Queue)+len(m.Payload)+16)
 	r = &request{op: filawire.Enqueue, queue: m.Queue, body: body, repeatable: opts.Resend && m.IdempotencyKey != ""}
+	r.queues = []string{m.Queue}
 	return r, end, r.add(m)
 }
 

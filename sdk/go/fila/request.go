@@ -25,6 +25,7 @@ type request struct {
 	lease     *leaseState     // Set for settlements and extensions, which need a lease that may be held.
 	abandoned <-chan struct{} // Stops the retries when it is closed.
 
+	position
 	overloads, failovers int       // The failed attempts of each kind.
 	giveUp               time.Time // When retries after a failover stop.
 	uncertain            bool      // An attempt may have taken effect.

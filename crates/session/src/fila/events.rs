@@ -103,7 +103,11 @@ fn enqueue_result(
         && results.iter().all(|it| configured_limit(it).is_some())
     {
         // Only an `Error` has a text, and it refuses the whole batch.
-        return link.retry_later(request_id, reasons.of_limit(limit), None);
+        let text = reasons.of_limit(limit);
+        return match matches!(limit, Limit::KeyLength(..) | Limit::KeyJobBatches) {
+            true => link.tenant_full(request_id, text),
+            false => link.retry_later(request_id, text, None),
+        };
     }
     let cluster = link.protocol.cluster.as_ref();
     let hints: Vec<_> = forwarded

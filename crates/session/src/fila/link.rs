@@ -5,12 +5,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tanda_model::{AdminRequest, ClusterView, GroupId, Held, Request, VhostInfo};
 use tanda_wire::cursor::{DecodeError, Reader};
-use tanda_wire::fila::error::META_RETRY_AFTER_MS;
+use tanda_wire::fila::error::{META_RETRY_AFTER_MS, META_SCOPE, SCOPE_TENANT};
 use tanda_wire::fila::frame::FrameHeader;
 use tanda_wire::fila::{Body, ErrorCode, Opcode};
 
 use super::authority::LostKey;
 use super::cluster::{Cluster, ClusterRefusal};
+use super::fence::Fence;
 use super::slots::RequestKind;
 use crate::Actor;
 use crate::reasons::PendingReasons;
@@ -61,6 +62,7 @@ pub struct Fila {
     pub(super) can_resume: bool,
     /// The connection is upgraded, and both sides support `HTTP_HINTS`.
     pub(super) has_http_hints: bool,
+    pub(super) fence: Fence,
 }
 
 impl Fila {
@@ -97,6 +99,17 @@ impl Link {
     pub(super) fn retry_later(&mut self, request_id: u32, text: &str, after_ms: Option<u64>) {
         let after_ms = after_ms.unwrap_or(self.config.retry_after_ms).to_string();
         let metadata = [(META_RETRY_AFTER_MS, after_ms.as_str())];
+        self.outbound
+            .error(request_id, ErrorCode::ChannelFull, text, &metadata);
+    }
+
+    /// Like [`Self::retry_later`], at the limit of a tenant.
+    pub(super) fn tenant_full(&mut self, request_id: u32, text: &str) {
+        let after_ms = self.config.retry_after_ms.to_string();
+        let metadata = [
+            (META_RETRY_AFTER_MS, &*after_ms),
+            (META_SCOPE, SCOPE_TENANT),
+        ];
         self.outbound
             .error(request_id, ErrorCode::ChannelFull, text, &metadata);
     }

@@ -19,6 +19,7 @@ mod cluster_replies;
 mod config;
 mod errors;
 mod events;
+mod fence;
 mod handshake;
 mod input;
 mod keepalive;
@@ -93,6 +94,7 @@ impl FilaSession {
             has_credit: false,
             can_resume: false,
             has_http_hints: false,
+            fence: fence::Fence::default(),
         };
         let mut link = Link::new(fila, Encoder { max_frame_size }, conn, config, limits, now);
         link.requests.retry = Retry::Unordered;

@@ -11,6 +11,7 @@ use tanda_wire::cursor::DecodeError;
 use tanda_wire::fila::enqueue::{EnqueueBatch, EnqueueMessage};
 
 use super::SessionConfig;
+use super::fence;
 use super::link::{Link, RawRequest};
 use super::merged;
 use super::slots::RequestKind;
@@ -28,9 +29,11 @@ pub(super) fn on_enqueue(link: &mut Link, call: RawRequest) {
         Err(error) => return link.bad_body(&call, error),
     };
     link.refuse_publishes(&call, &mut items);
+    if fence::refuses(link, &call, &items) {
+        return;
+    }
     if let Err(refusal) = link.quota.limit(link.now, &mut items) {
-        let text = refusal.error.to_string();
-        return link.retry_later(call.request_id, &text, Some(refusal.retry_after_ms));
+        return fence::on_rate_refusal(link, &call, &items, &refusal);
     }
     let Some(token) = link.slot(call.request_id, RequestKind::Publish) else {
         return;

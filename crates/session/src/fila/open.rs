@@ -140,7 +140,10 @@ impl Open {
                 if call.body == READY_PING
                     && link.refuses(call.request_id, Cluster::key_refusal) => {}
             Opcode::Ping => self.name.on_ping(link, &call),
-            Opcode::Pong => link.timer.on_pong(call.request_id),
+            Opcode::Pong => {
+                link.timer.on_pong(call.request_id);
+                link.protocol.fence.on_pong(call.request_id);
+            }
             Opcode::Disconnect => return FrameEffect::Close,
             Opcode::Enqueue => on_publish::on_enqueue(link, call),
             Opcode::Consume if permissions::refuses(link, &call) => {}

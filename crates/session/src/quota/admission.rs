@@ -143,7 +143,7 @@ impl Admission {
     /// marked as refused, and the result says why.
     ///
     /// # Errors
-    /// No message is admitted.
+    /// No message is admitted, and none is marked.
     #[inline]
     pub(crate) fn limit(
         &mut self,
@@ -157,14 +157,16 @@ impl Admission {
         let is_valid = |it: &PublishItem| !matches!(it.target, PublishTarget::Refused(_));
         let wanted = items.iter().filter(|it| is_valid(it)).count();
         let Allowance { count, refusal } = ledger.take(&self.subjects, now, wanted as u64);
+        if count == 0
+            && let Some(refusal) = refusal
+        {
+            return Err(refusal);
+        }
         let admitted = usize::try_from(count).unwrap_or(wanted);
         for item in items.iter_mut().filter(|it| is_valid(it)).skip(admitted) {
             item.target = PublishTarget::Refused(PublishError::Limited(Limit::PublishRate));
         }
-        match refusal {
-            Some(refusal) if count == 0 => Err(refusal),
-            refusal => Ok(refusal),
-        }
+        Ok(refusal)
     }
 
     const fn share(&self) -> Share {

@@ -7,6 +7,10 @@ use super::wire_struct::wire_struct;
 pub const META_LEADER_ADDR: &str = "leader_addr";
 /// Metadata key of `ChannelFull`: milliseconds to wait, in decimal.
 pub const META_RETRY_AFTER_MS: &str = "retry_after_ms";
+/// Metadata key of a `ChannelFull` that concerns only a part of a queue; a Tanda extension.
+pub const META_SCOPE: &str = "scope";
+/// The value of [`META_SCOPE`] at the limit of a tenant.
+pub const SCOPE_TENANT: &str = "tenant";
 /// Metadata key of `NodeNotReady`, an extension of Tanda: [`OUTCOME_UNKNOWN`] if the request may
 /// have taken effect.
 pub const META_OUTCOME: &str = "outcome";

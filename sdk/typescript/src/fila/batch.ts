@@ -71,6 +71,21 @@ export class Batch<Item, Result> {
     return this.#entries.length > 0;
   }
 
+  queues(): Set<string> {
+    return new Set(this.#entries.map((it) => it.queue));
+  }
+
+  /** Fails the items for `queues`, unless an attempt may have stored them in order. */
+  failRefused(queues: ReadonlySet<string>, error: unknown): void {
+    if (this.#repeated) return;
+    for (const entry of this.#entries) if (queues.has(entry.queue)) entry.reject(error);
+    this.#entries = this.#entries.filter((entry) => !queues.has(entry.queue));
+  }
+
+  hasStored(queue: string, results: BatchReply<Result>["results"]): boolean {
+    return this.#entries.some((it, index) => it.queue === queue && results[index]?.errno === 0);
+  }
+
   /** Gives each item its result from the latest `send`. */
   answer(results: BatchReply<Result>["results"]): void {
     const entries = this.#entries;

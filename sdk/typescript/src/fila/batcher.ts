@@ -3,8 +3,10 @@ import { ClosedError } from "../core/errors.js";
 import { Batch, type Entry } from "./batch.js";
 import type { Cluster } from "./cluster.js";
 import type { FilaConnection } from "./connection.js";
+import { hasCode } from "./errors.js";
 import type { Lease } from "./lease.js";
 import { type BatchCall, DELIVERY_NAME_BYTES, encode } from "./protocol.js";
+import { SendOrder } from "./send-order.js";
 
 // Within the lowest `limits.max_body` that a broker can have.
 const BATCH_BYTES_MAX = 63 * 1024;
@@ -16,7 +18,10 @@ export class Batcher<Item extends { queue: string }, Result> {
   readonly #call: BatchCall<Item, Result>;
   readonly #isRepeatable: (item: Item) => boolean;
   readonly #progress = new Condition();
-  readonly #waiting: Entry<Result>[] = [];
+  #waiting: Entry<Result>[] = [];
+  /** The entries whose queues the order holds back. */
+  #held: Entry<Result>[] = [];
+  readonly #order: SendOrder | undefined;
   readonly #requests = new Set<Promise<unknown>>();
   #pumping = false;
   #closing = false;
@@ -28,10 +33,12 @@ export class Batcher<Item extends { queue: string }, Result> {
     cluster: Cluster,
     call: BatchCall<Item, Result>,
     isRepeatable: (item: Item) => boolean,
+    { keepsOrder = false } = {},
   ) {
     this.#cluster = cluster;
     this.#call = call;
     this.#isRepeatable = isRepeatable;
+    this.#order = keepsOrder ? new SendOrder(() => this.#release()) : undefined;
   }
 
   add(item: Item, signal?: AbortSignal, lease?: Lease, onSent?: () => void): Promise<Result> {
@@ -42,9 +49,7 @@ export class Batcher<Item extends { queue: string }, Result> {
       const repeatable = this.#isRepeatable(item);
       const { queue } = item;
       this.#waiting.push({ queue, bytes, repeatable, signal, lease, onSent, resolve, reject });
-      // The delay lets concurrent calls join the batch.
-      if (!this.#pumping) soon(this.#pump);
-      this.#pumping = true;
+      this.#startPumping();
     });
     return abortable(result, signal);
   }
@@ -76,6 +81,19 @@ export class Batcher<Item extends { queue: string }, Result> {
     }
   };
 
+  #startPumping(): void {
+    // The delay lets concurrent calls join the batch.
+    if (!this.#pumping) soon(this.#pump);
+    this.#pumping = true;
+  }
+
+  #release(): void {
+    if (this.#held.length === 0) return;
+    this.#waiting = this.#held.concat(this.#waiting);
+    this.#held = [];
+    this.#startPumping();
+  }
+
   #stopPumping(): void {
     this.#pumping = false;
     this.#progress.notify();
@@ -96,8 +114,14 @@ export class Batcher<Item extends { queue: string }, Result> {
     const batches = new Map<FilaConnection | undefined, Entry<Result>[]>();
     const room = link.maxInFlight - this.#itemsInFlight;
     let taken = 0;
+    let held = 0;
     let bytes = 0;
     for (const entry of this.#waiting) {
+      if (this.#order?.holds(entry.queue)) {
+        this.#held.push(entry);
+        held++;
+        continue;
+      }
       bytes += entry.bytes.length + (entry.lease ? DELIVERY_NAME_BYTES : 0);
       if (taken === room || (taken > 0 && bytes > BATCH_BYTES_MAX)) break;
       taken++;
@@ -107,7 +131,7 @@ export class Batcher<Item extends { queue: string }, Result> {
       if (batch) batch.push(entry);
       else batches.set(via, [entry]);
     }
-    this.#waiting.splice(0, taken);
+    this.#waiting.splice(0, taken + held);
     return batches;
   }
 
@@ -117,10 +141,12 @@ export class Batcher<Item extends { queue: string }, Result> {
     this.#itemsInFlight += items;
     this.#bytesInFlight += bytes;
     const batch = new Batch(this.#call, entries);
-    const request = this.#cluster.run((node) => batch.send(node), {
-      via,
-      repeat: (error) => batch.keepRepeatable(error),
-    });
+    const request = this.#order
+      ? this.#runInOrder(this.#order, batch, via)
+      : this.#cluster.run((node) => batch.send(node), {
+          via,
+          repeat: (error) => batch.keepRepeatable(error),
+        });
     const end = () => {
       this.#requests.delete(request);
       this.#itemsInFlight -= items;
@@ -140,5 +166,37 @@ export class Batcher<Item extends { queue: string }, Result> {
         end();
       },
     );
+  }
+
+  async #runInOrder(order: SendOrder, batch: Batch<Item, Result>, via: FilaConnection | undefined) {
+    const position = order.begin(batch.queues());
+    let failures = 0;
+    let cause: unknown;
+    const attempt = async (node: FilaConnection) => {
+      try {
+        if (failures > 0) batch.failRefused(position.overtaken, cause);
+        const reply = batch.send(node);
+        order.onRepeated(position);
+        return await reply;
+      } catch (error) {
+        failures++;
+        cause = error;
+        order.onFailed(position);
+        throw error;
+      }
+    };
+    try {
+      const reply = await this.#cluster.run(attempt, {
+        via,
+        repeat: (error) => batch.keepRepeatable(error),
+        turn: () => order.turn(position),
+      });
+      order.onAnswered(position, (queue) => batch.hasStored(queue, reply.results));
+      return reply;
+    } catch (error) {
+      if (failures > 1 && hasCode(error, "ChannelFull")) order.onExhausted(position);
+      order.end(position);
+      throw error;
+    }
   }
 }

@@ -121,7 +121,12 @@ export class FilaClient {
   constructor(cluster: Cluster, options: FilaOptions) {
     const { resend = false, tracer } = options;
     this.#cluster = cluster;
-    this.#enqueues = new Batcher(cluster, enqueue, (message) => resend && !!message.idempotencyKey);
+    this.#enqueues = new Batcher(
+      cluster,
+      enqueue,
+      (message) => resend && !!message.idempotencyKey,
+      { keepsOrder: true },
+    );
     this.producer = new Producer(this.#enqueues, options, cluster.link.unknownOptions);
     this.consumer = new Consumer(cluster, tracer);
     this.admin = new Admin(cluster);

@@ -17,6 +17,8 @@ interface Policy {
   via?: FilaConnection | undefined;
   /** Decides whether to send the request again after an attempt that may have taken effect. */
   repeat(error: TandaError): boolean;
+  /** Resolves when the request may be sent again. */
+  turn?(): Promise<void>;
   signal?: AbortSignal | undefined;
 }
 
@@ -94,6 +96,7 @@ export class Cluster {
     let failovers = 0;
     let deadline: number | undefined;
     for (;;) {
+      if (policy.turn && overloads + failovers > 0) await policy.turn();
       const leftMs = deadline && Math.max(0, deadline - performance.now());
       const connection = via && !via.error ? via : (link.current ?? (await link.ready(leftMs)));
       policy.signal?.throwIfAborted();
@@ -101,6 +104,8 @@ export class Cluster {
         return await attempt(connection);
       } catch (error) {
         if (hasCode(error, "ChannelFull") && overloads < OVERLOAD_RETRIES_MAX) {
+          // A retry would hold back the sends of the queue's other tenants.
+          if (error.metadata.scope === "tenant") throw error;
           const askedMs = Math.min(Number(error.metadata.retry_after_ms) || 0, RETRY_AFTER_MS_MAX);
           await sleep(Math.max(askedMs, backoff(overloads++, 50, 2000)), link.signal);
           continue;

@@ -39,7 +39,7 @@ export class Producer {
 
   /**
    * Enqueues a message and resolves once it is on disk. Concurrent calls share requests and keep
-   * their order, unless the broker makes the client retry one.
+   * their order in each queue, unless one is resent after an unknown outcome.
    */
   send(message: MessageInput, options?: Abortable): Promise<Sent> {
     // An async function would take more CPU time for each message.

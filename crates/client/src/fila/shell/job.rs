@@ -11,7 +11,10 @@ use tokio::sync::oneshot;
 use super::gather::write_body;
 use super::resume::Resume;
 use super::retry::Retry;
+use super::send_order::{Position, SendOrder};
 use super::subscriber::Subscriber;
+use super::subscribers::Subscribers;
+use super::subscription_errors::resubscribe_error;
 use crate::driver::{Permit, SubscriptionId};
 use crate::error::RequestError;
 use crate::lease::Lease;
@@ -57,6 +60,7 @@ pub(crate) struct EnqueueJob {
     pub(crate) is_repeatable: bool,
     /// Whether it may share a frame.
     pub(crate) gathers: bool,
+    pub(crate) position: Position,
     pub(crate) _permit: Permit,
 }
 
@@ -207,6 +211,20 @@ impl Job {
             Self::Call(job) => &mut job.retry,
             Self::Subscribe(job) => &mut job.retry,
             Self::Resubscribe(_, retry) => retry,
+        }
+    }
+
+    /// Reports a failure to the job's caller, if it is still waiting.
+    pub(super) fn fail(self, error: &RequestError, order: &mut SendOrder, all: &mut Subscribers) {
+        match self {
+            Self::Enqueue(job) => order.fail(job, error),
+            Self::Settle(job) => job.reply.fail(job.retry.final_error(error)),
+            Self::Call(job) => drop(job.reply.send(Err(error.clone()))),
+            Self::Subscribe(job) => {
+                all.opening.remove(&job.new.feed.id);
+                drop(job.reply.send(Err(error.clone())));
+            }
+            Self::Resubscribe(id, _) => all.end(id, resubscribe_error(error)),
         }
     }
 

@@ -15,6 +15,7 @@ mod results;
 pub(crate) mod resume;
 pub(crate) mod retry;
 pub(crate) mod route_hints;
+pub(crate) mod send_order;
 pub(crate) mod siblings;
 pub(crate) mod subscriber;
 mod subscribers;

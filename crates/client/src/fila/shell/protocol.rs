@@ -15,10 +15,11 @@ use super::results::{answer_enqueue, answer_settle};
 use super::resume::Resume;
 use super::retry::{Failover, Retry};
 use super::route_hints::RouteHints;
+use super::send_order::SendOrder;
 use super::siblings::Role;
 use super::subscriber::DeliveryFrame;
 use super::subscribers::Subscribers;
-use super::subscription_errors::{resubscribe_error, subscription_error};
+use super::subscription_errors::subscription_error;
 use crate::driver::feed::CreditProtocol;
 use crate::driver::nodes::Redirect;
 use crate::driver::{Backlog, ConnectionCore, Handle, Loss, Protocol, SubscriptionId};
@@ -37,6 +38,7 @@ pub(crate) struct Fila {
     failover: Failover,
     redirect: Option<Redirect>,
     hints: RouteHints,
+    order: SendOrder,
     /// Credit follows the settlements that have freed it, so that one commit covers both.
     credit_due: BTreeSet<SubscriptionId>,
     linger: Option<(SubscriptionId, Linger)>,
@@ -79,6 +81,7 @@ impl Protocol for Fila {
         if let Job::Subscribe(job) = job {
             self.subscribers.opening.insert(job.new.feed.id);
         }
+        self.order.on_queued(job);
     }
 
     fn on_control(
@@ -116,11 +119,14 @@ impl Protocol for Fila {
     fn flush(&mut self, _now_ms: u64, connection: &mut Connection, backlog: &mut Backlog<Job>) {
         self.credit_due.extend(self.linger.take().map(|(id, _)| id));
         let mut batches = Batches::default();
+        self.order.release(backlog);
         while !connection.is_congested()
-            && let Some(job) = backlog.pop()
+            && let Some(job) = self.order.next(backlog)
         {
             let request = match job {
-                Job::Enqueue(job) => batches.push_enqueue(job),
+                Job::Enqueue(job) => {
+                    (self.order.admit(job)).and_then(|it| batches.push_enqueue(it))
+                }
                 Job::Settle(mut job) => {
                     if job.retain_held(Resume::of(connection)) {
                         batches.push_settle(job)
@@ -200,6 +206,9 @@ impl Protocol for Fila {
     }
 
     fn close_when_idle(&mut self, connection: &mut Connection) {
+        if self.order.holds_sends() {
+            return;
+        }
         // The server answers pending requests before it closes.
         self.subscribers.opened.take_all();
         connection.disconnect();
@@ -213,8 +222,10 @@ impl Protocol for Fila {
         let had_no_effect = connection.has_resume && connection.is_peer_closing;
         let unanswered = connection.into_unanswered().into_iter();
         let mut repeated = Vec::new();
+        let group = self.order.next_number();
         for mut job in unanswered.flat_map(InFlight::into_jobs) {
             if had_no_effect || job.repeats_after_unknown_outcome() {
+                self.order.on_retry(&mut job, group, None);
                 repeated.push(job);
             } else if !matches!(job, Job::Resubscribe(..)) {
                 self.fail_with(job, &loss.error(true));
@@ -228,6 +239,10 @@ impl Protocol for Fila {
 
     fn fail(&mut self, job: Job, loss: &Loss) {
         self.fail_with(job, &loss.error(false));
+    }
+
+    fn fail_waiting(&mut self, loss: &Loss) {
+        self.order.fail_held(&loss.error(false));
     }
 
     fn end_subscriptions(&mut self, loss: &Loss) {
@@ -253,6 +268,7 @@ impl Fila {
             failover,
             redirect: None,
             hints,
+            order: SendOrder::default(),
             credit_due: BTreeSet::new(),
             linger: None,
             role,
@@ -305,7 +321,8 @@ impl Fila {
         match in_flight {
             InFlight::Enqueue(jobs) => {
                 let any = self.subscribers.ids().next();
-                let redirect = self.hints.follow(now_ms, answer_enqueue(jobs, &body), any);
+                let leader = answer_enqueue(jobs, &body, &mut self.order);
+                let redirect = self.hints.follow(now_ms, leader, any);
                 self.redirect = redirect.or_else(|| self.redirect.take());
             }
             InFlight::Settle(jobs) => answer_settle(jobs, &body),
@@ -363,6 +380,7 @@ impl Fila {
         if let InFlight::Move(id, leader) = &in_flight {
             return self.finish_move(*id, leader);
         }
+        let group = self.order.next_number();
         for mut job in in_flight.into_jobs() {
             let error = match failure {
                 Failure::Rejected(rejection) => {
@@ -379,6 +397,7 @@ impl Fila {
                         if matches!(&job, Job::Resubscribe(_, retry) if retry.is_reminder_due()) {
                             self.log.write("still resubscribing", rejection);
                         }
+                        self.order.on_retry(&mut job, group, Some(rejection));
                         backlog.delay(now_ms.saturating_add(delay_ms), job);
                         continue;
                     }
@@ -426,17 +445,7 @@ impl Fila {
         }
     }
 
-    /// Reports a failure to the job's caller, if it is still waiting.
     fn fail_with(&mut self, job: Job, error: &RequestError) {
-        match job {
-            Job::Enqueue(job) => job.reply.fail(job.retry.final_error(error)),
-            Job::Settle(job) => job.reply.fail(job.retry.final_error(error)),
-            Job::Call(job) => drop(job.reply.send(Err(error.clone()))),
-            Job::Subscribe(job) => {
-                self.subscribers.opening.remove(&job.new.feed.id);
-                drop(job.reply.send(Err(error.clone())));
-            }
-            Job::Resubscribe(id, _) => self.subscribers.end(id, resubscribe_error(error)),
-        }
+        job.fail(error, &mut self.order, &mut self.subscribers);
     }
 }

@@ -6,13 +6,24 @@ use tanda_wire::fila::enqueue::{EnqueueItemResult, EnqueueResult};
 use tanda_wire::fila::settle::{AckResult, ExtendLeaseResult, NackResult};
 
 use super::job::{EnqueueJob, Responder, SendResult, SettleJob, SettleKind, SettleResult};
+use super::send_order::SendOrder;
 use crate::error::RequestError;
 use crate::message_id::MessageId;
 use crate::producer::Receipt;
 
 /// Completes all jobs of one `Enqueue`, and returns the address in its first route hint.
-pub(super) fn answer_enqueue(jobs: Vec<EnqueueJob>, body: &[u8]) -> Option<&str> {
+pub(super) fn answer_enqueue<'a>(
+    mut jobs: Vec<EnqueueJob>,
+    body: &'a [u8],
+    order: &mut SendOrder,
+) -> Option<&'a str> {
     let answer = EnqueueResult::decode(body);
+    let mut results = answer.iter().flat_map(|it| &it.results);
+    for job in &mut jobs {
+        let own = results.by_ref().take(job.count);
+        let stored = own.filter(|it| it.error_code == ErrorCode::Ok).count();
+        order.on_answered(job, stored > 0);
+    }
     let hint = answer.as_ref().ok().and_then(|it| it.route_hints.first());
     let leader = hint.map(|it| it.leader_addr).filter(|it| !it.is_empty());
     answer_all(

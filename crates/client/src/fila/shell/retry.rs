@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tanda_wire::fila::ErrorCode;
-use tanda_wire::fila::error::META_LEADER_ADDR;
+use tanda_wire::fila::error::{META_LEADER_ADDR, META_SCOPE, SCOPE_TENANT};
 
 use super::job::Job;
 use crate::driver::nodes::Redirect;
@@ -85,6 +85,10 @@ impl Retry {
     }
 
     fn after_overload(&mut self, rejection: &Rejection) -> Option<u64> {
+        // A retry would hold back the sends of the queue's other tenants.
+        if (rejection.metadata.get(META_SCOPE)).is_some_and(|it| it == SCOPE_TENANT) {
+            return None;
+        }
         let requested_ms = rejection.retry_after_ms();
         let delay_ms = self.overload.delay_ms(self.overload_tries, requested_ms)?;
         self.overload_tries += 1;

@@ -4,6 +4,7 @@ mod admin;
 mod authentication;
 mod batches;
 mod cluster;
+mod fence;
 mod frames;
 mod handshake;
 mod hostile;

@@ -45,6 +45,10 @@ class _Call[T]:
     lease: Lease | None
     on_sent: Callable[[], None] | None
     retry: Retry | None = None
+    refusal: TandaError | None = None
+    """The error of the last attempt, unless an attempt may have taken effect."""
+    is_overtaken: bool = False
+    """The broker has stored a later message in the queue."""
 
 
 class _Batch[T]:
@@ -227,6 +231,8 @@ class Batcher[T]:
             session = targets[call.queue]
             if call.future.done():  # The caller was cancelled.
                 self.window.release(len(call.data))
+            elif call.refusal and call.is_overtaken:
+                self._fail(call, call.refusal)
             elif call.lease and not call.lease.allows_request(session.resumable):
                 # After a nack that has worked, the client may have received the message again.
                 if not (self._op == Op.NACK and call.lease.ended and self._settle_repeat(call)):
@@ -274,6 +280,8 @@ class Batcher[T]:
         except TandaError as error:
             self._on_failure(sent, error)
             return
+        if self._op == Op.ENQUEUE:
+            self._mark_overtaken(sent, results)
         for call, (code, value) in zip(sent.calls, results, strict=True):
             is_gone = code and code == wire.ErrorCode.MESSAGE_NOT_FOUND
             if call.lease and (is_gone or (not code and self._op != Op.EXTEND_LEASE)):
@@ -284,6 +292,18 @@ class Batcher[T]:
             elif not (is_gone and self._op != Op.EXTEND_LEASE and self._settle_repeat(call)):
                 refusal = wire.server_error(code, f"{self._op.name} on {call.queue!r}")
                 self._fail(call, self._with_size(refusal, call))
+
+    def _mark_overtaken(self, sent: _Batch[T], results: list[tuple[int, T]]) -> None:
+        last = sent.calls[-1].number
+        older = [it for it in self._waiting if it.refusal]
+        for batch in self._in_flight:
+            if batch.calls[0].number < last:
+                older += batch.calls
+        if older:
+            pairs = zip(sent.calls, results, strict=True)
+            stored = {call.queue: call.number for call, (code, _) in pairs if not code}
+            for call in older:
+                call.is_overtaken |= stored.get(call.queue, 0) > call.number
 
     def _on_failure(self, sent: _Batch[T], error: TandaError) -> None:
         self._router.on_failure(sent.session, error, None)
@@ -337,6 +357,7 @@ class Batcher[T]:
         if delay is None or self._router.reconnector.error:
             self._fail(call, error)
         else:
+            call.refusal = None if call.retry.outcome_unknown else error
             self._waiting.append(call)
             self._resume_at = max(self._resume_at or 0, monotonic() + delay)
             self._wake()

@@ -58,6 +58,8 @@ class Retry:
             self.deadline = monotonic() + self._wait
         self._delay = delay = min(2 * self._delay or _FIRST_RETRY_DELAY, _LONGEST_RETRY_DELAY)
         if isinstance(error, ServerError) and error.code == ErrorCode.CHANNEL_FULL:
+            if error.metadata.get("scope") == "tenant":  # A retry would hold back other tenants.
+                return None
             with suppress(ValueError, OverflowError):
                 delay = max(delay, int(error.metadata.get("retry_after_ms", 0)) / 1000)
         elif not is_transient(error) or (error.outcome_unknown and not idempotent):

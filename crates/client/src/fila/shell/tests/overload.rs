@@ -76,3 +76,45 @@ async fn other_requests_are_retried_too() {
     peer.answer(&CONSUME_OK).await;
     opening.await.unwrap().unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn refused_frames_are_repeated_in_order_before_later_sends() {
+    let (client, mut peer, _network) = connect().await;
+    let producer = client.producer().batching(false);
+    let mut confirms = Vec::new();
+    for payload in ["0", "1"] {
+        confirms.push(producer.submit(message(payload)).await.unwrap());
+    }
+    refuse(&mut peer, Opcode::Enqueue, "700").await;
+    refuse(&mut peer, Opcode::Enqueue, "1").await;
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    for it in [message("2"), Message::to("other").payload("x")] {
+        confirms.push(producer.submit(it).await.unwrap());
+    }
+    let closing = tokio::spawn(async move { client.close().await });
+    for payload in [b"x", b"0", b"1", b"2"] {
+        assert_eq!(peer.confirm().await, [payload]);
+    }
+    for confirm in confirms {
+        confirm.await.unwrap();
+    }
+    closing.abort();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_refused_sends_behind_one_without_further_retries_fail_too() {
+    let (client, mut peer, _network) = connect().await;
+    let policy = OverloadRetry::default().tries_max(1);
+    let producer = client.producer().batching(false).overload_retry(policy);
+    let first = producer.submit(message("0")).await.unwrap();
+    let second = producer.submit(message("1")).await.unwrap();
+    for _ in 0..3 {
+        refuse(&mut peer, Opcode::Enqueue, "10").await;
+    }
+    for confirm in [first, second] {
+        let error = confirm.await.unwrap_err();
+        assert_eq!(error.code(), Some(ErrorCode::ChannelFull));
+    }
+    let _later = producer.submit(message("2")).await.unwrap();
+    assert_eq!(peer.confirm().await, [b"2"]);
+}
