@@ -15,6 +15,7 @@ NONE = {
     "unique_header": None,
     "has_idempotency_keys": True,
     "lookup_needs_fairness_key": False,
+    "loses_failed_jobs": False,
 }
 
 
@@ -37,6 +38,21 @@ def test_a_header_is_shown_only_if_it_has_an_effect(broker, name, settings, chan
     broker.api("POST", f"queues/{name}/settings", settings)
     expected = NONE | changed | {"dead_letter_queue": f"{name}.dlq"}
     assert broker.api("GET", f"queues/{name}/job-settings") == expected
+
+
+@pytest.mark.parametrize(
+    ("settings", "is_lossy"),
+    [
+        ({"dead-letter-queue": False}, True),
+        ({"dead-letter-queue": False, "expect-drops": True}, False),
+        ({"queue-type": "classic"}, True),
+        ({"queue-type": "classic", "dead-letter-queue": "failed"}, False),
+        ({"queue-type": "classic", "dead-letter-exchange": "amq.fanout"}, False),
+    ],
+)
+def test_a_queue_without_a_dead_letter_target_loses_jobs(broker, name, settings, is_lossy):
+    broker.api("POST", f"queues/{name}/settings", settings)
+    assert broker.api("GET", f"queues/{name}/job-settings")["loses_failed_jobs"] == is_lossy
 
 
 @pytest.mark.parametrize("source", ["update", "policy"])

@@ -119,6 +119,30 @@ def test_the_command_line(clients: Clients, name: str) -> None:
     tanda("schedule", "show", name, "new-year", status=3)
 
 
+def test_only_replace_changes_the_tenant_or_job(
+    clients: Clients, name: str, tmp_path: Path
+) -> None:
+    broker, path, file = clients.broker, f"queues/{name}/schedules/a", tmp_path / "a.json"
+    clients.create(name, {"tenant-header": "customer"})
+    command = "schedule", "set", name, "a", "--cron=@yearly"
+    broker.tanda(*command)
+    broker.tanda(*command, "--header=customer=acme")
+    for flags in [], ["--tenant=globex"], ["--tenant=acme", "--header=tanda-job=other"]:
+        text = broker.tanda(*command, *flags, status=1)
+        assert "acme" in text and "--replace" in text
+    assert broker.http("PUT", path, YEARLY) == (409, having(error=having(code="schedule_taken")))
+    broker.tanda(*command, "--tenant=globex", "--replace")
+
+    for action in "import", "apply":
+        entry = {"queue": name, "name": "a", **YEARLY, "message": {"tenant": action}}
+        file.write_text(json.dumps({"tanda_schedules": [entry]}))
+        assert "replace" in broker.tanda("definitions", action, str(file), status=1)
+        assert broker.api("GET", path)["message"]["fairness_key"] != action
+        file.write_text(json.dumps({"tanda_schedules": [{**entry, "replace": True}]}))
+        broker.tanda("definitions", action, str(file))
+        assert broker.api("GET", path)["message"]["fairness_key"] == action
+
+
 def test_a_misleading_pattern_has_a_warning(clients: Clients, name: str, tmp_path: Path) -> None:
     broker, path, file = clients.broker, f"queues/{name}/schedules/a", tmp_path / "a.json"
     clients.create(name, {})

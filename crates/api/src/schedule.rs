@@ -26,6 +26,12 @@ pub struct ScheduleSpec {
     /// In a request, this applies only if the schedule is new.
     pub paused: bool,
     pub message: ScheduleMessage,
+    /// In a request, replaces a schedule of this name even if it has another tenant or job name.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub replace: bool,
+    /// In a request, the job names that count as the same job.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub former_jobs: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]

@@ -125,4 +125,6 @@ pub struct JobSettings {
     pub lookup_needs_fairness_key: bool,
     /// Null if there is none, or the caller has no permission on it.
     pub dead_letter_queue: Option<String>,
+    /// The queue has neither a dead-letter target nor `expect-drops`.
+    pub loses_failed_jobs: bool,
 }

@@ -12,4 +12,5 @@ pub mod http;
 mod json_text;
 mod listing;
 mod queue_config;
+mod schedule_replacement;
 mod settings;

@@ -171,6 +171,7 @@ pub const MANAGEMENT: Order = Order {
         "queue_config",
         "listing",
         "dead_letter_route",
+        "schedule_replacement",
         "settings",
         "definitions",
         "explain",

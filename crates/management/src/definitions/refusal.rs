@@ -104,6 +104,10 @@ impl From<ScheduleError> for Refusal {
             ScheduleError::QueueNotFound => return UpdateQueueError::NotFound.into(),
             ScheduleError::TooMany => format!("the queue has {SCHEDULES_MAX} schedules already"),
             ScheduleError::Invalid(problem) | ScheduleError::NoRoom(problem) => problem,
+            ScheduleError::Taken(owner) => format!(
+                "the queue's schedule of this name sends {owner}; use another name, or add \
+                 \"replace\": true to the entry"
+            ),
             ScheduleError::NotFound | ScheduleError::NeedsFinalize | ScheduleError::Refused(_) => {
                 "the queue does not accept the schedule".to_owned()
             }

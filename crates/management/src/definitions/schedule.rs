@@ -9,7 +9,8 @@ use tanda_model::{
     Millis, VhostId,
     manage::schedules::{ScheduleAction, ScheduleReport, SetSchedule},
     schedule::{
-        CATCH_UP_MS_DEFAULT, Calendar, FAIRNESS_HEADER, Rule, ScheduleSpec, ScheduledMessage,
+        CATCH_UP_MS_DEFAULT, Calendar, FAIRNESS_HEADER, MESSAGE_BYTES_MAX, Rule, ScheduleSpec,
+        ScheduledMessage,
     },
 };
 
@@ -17,7 +18,7 @@ use super::{
     InVhost,
     entry::{Entry, Object, Rejection},
 };
-use crate::arguments;
+use crate::{arguments, schedule_replacement::Replacement};
 
 const MILLISECONDS: &str = "a whole number of milliseconds";
 /// What a response adds, so that a client can send it back.
@@ -44,6 +45,7 @@ const PUBLISH_HEADERS: [(&str, &str); 6] = [
 pub(crate) struct NewSchedule {
     pub(crate) spec: Box<ScheduleSpec>,
     pub(crate) starts_paused: bool,
+    pub(crate) replacement: Replacement,
 }
 
 impl NewSchedule {
@@ -63,9 +65,9 @@ impl NewSchedule {
             entry.optional_text("cron")?,
             entry.optional_text("time_zone")?,
         );
-        let every_ms = number(entry, "every_ms", MILLISECONDS)?;
-        let spread_ms = number(entry, "spread_ms", MILLISECONDS)?;
-        let catch_up_ms = number(entry, "catch_up_ms", MILLISECONDS)?;
+        let every_ms = typed(entry, "every_ms", MILLISECONDS)?;
+        let spread_ms = typed(entry, "spread_ms", MILLISECONDS)?;
+        let catch_up_ms = typed(entry, "catch_up_ms", MILLISECONDS)?;
         let id_header = entry.optional_text("id_header")?;
         if let Some(name) = id_header.as_deref().filter(|it| is_interpreted(it)) {
             return Err(format!(
@@ -74,8 +76,10 @@ impl NewSchedule {
         }
         let starts_paused = entry.flag("paused")?.unwrap_or(false);
         let message = entry.object("message")?;
+        let replacement = replacement(entry)?;
         entry.deny_unread(
-            "cron, every_ms, time_zone, spread_ms, catch_up_ms, id_header, paused and message",
+            "cron, every_ms, time_zone, spread_ms, catch_up_ms, id_header, paused, message, \
+             replace and former_jobs",
         )?;
         let spec = Box::new(ScheduleSpec {
             rule: rule(cron, time_zone, every_ms)?,
@@ -91,6 +95,7 @@ impl NewSchedule {
         Ok(Self {
             spec,
             starts_paused,
+            replacement,
         })
     }
 }
@@ -100,6 +105,7 @@ impl NewSchedule {
 pub(super) struct ScheduleEntry {
     /// Its virtual host's ID is not known yet.
     pub(super) request: SetSchedule,
+    pub(super) replacement: Replacement,
     /// The field `paused`, if the entry has it.
     pub(super) paused: Option<bool>,
     /// Pauses or resumes the existing schedule. Only `apply` sets this.
@@ -126,6 +132,7 @@ pub(super) fn read(entry: &mut Entry) -> Result<InVhost<ScheduleEntry>, Rejectio
     };
     let entry = ScheduleEntry {
         request,
+        replacement: new.replacement,
         paused,
         action: None,
     };
@@ -135,6 +142,21 @@ pub(super) fn read(entry: &mut Entry) -> Result<InVhost<ScheduleEntry>, Rejectio
 /// A report lists notes with the skipped entries.
 pub(super) fn import_note(warning: &str) -> String {
     format!("accepted with a warning: {warning}")
+}
+
+fn replacement(entry: &mut Entry) -> Result<Replacement, String> {
+    let former_jobs: Option<Vec<String>> = typed(entry, "former_jobs", "a list of job names")?;
+    let former_jobs = former_jobs.unwrap_or_default();
+    let bytes: usize = former_jobs.iter().map(String::len).sum();
+    if bytes > MESSAGE_BYTES_MAX {
+        return Err(format!(
+            "former_jobs has {bytes} bytes, and the limit is {MESSAGE_BYTES_MAX}; remove names"
+        ));
+    }
+    Ok(match entry.flag("replace")? {
+        Some(true) => Replacement::Any,
+        Some(false) | None => Replacement::Own { former_jobs },
+    })
 }
 
 fn is_interpreted(header: &str) -> bool {
@@ -166,7 +188,7 @@ fn read_message(mut entry: Entry) -> Result<ScheduledMessage, String> {
             "a schedule cannot have the header {name:?}, because {why}; remove it"
         ));
     }
-    let weight: Option<std::num::NonZeroU32> = number(&mut entry, "weight", "a positive integer")?;
+    let weight: Option<std::num::NonZeroU32> = typed(&mut entry, "weight", "a positive integer")?;
     // Responses have always had a number, and a schedule that is sent back must stay unchanged.
     let keeps_weight = entry.flag("keeps_weight")? == Some(true);
     let weight = weight.filter(|it| it.get() > 1 || !keeps_weight);
@@ -182,8 +204,8 @@ fn read_message(mut entry: Entry) -> Result<ScheduledMessage, String> {
     let message = ScheduledMessage {
         fairness_key: fairness_key(tenant, &headers)?,
         weight: weight.map_or(0, u32::from),
-        priority: number(&mut entry, "priority", "an integer from 0 to 255")?.unwrap_or(0),
-        ttl_ms: number(&mut entry, "ttl_ms", MILLISECONDS)?,
+        priority: typed(&mut entry, "priority", "an integer from 0 to 255")?.unwrap_or(0),
+        ttl_ms: typed(&mut entry, "ttl_ms", MILLISECONDS)?,
         content_type: entry.optional_text("content_type")?,
         headers: arguments::encode(&headers)?,
         payload: payload.into(),
@@ -210,7 +232,7 @@ fn fairness_key(field: String, headers: &Object) -> Result<String, String> {
     }
 }
 
-fn number<T: DeserializeOwned>(
+fn typed<T: DeserializeOwned>(
     entry: &mut Entry,
     key: &str,
     expected: &str,
@@ -252,6 +274,8 @@ pub(crate) fn to_json(report: &ScheduleReport) -> api::ScheduleSpec {
         catch_up_ms: Some(spec.catch_up_ms),
         id_header: spec.id_header.clone(),
         paused: report.progress.is_paused,
+        replace: false,
+        former_jobs: Vec::new(),
         message: api::ScheduleMessage {
             payload,
             payload_encoding: Some(encoding),

@@ -110,7 +110,7 @@ impl Storable for ScheduleEntry {
             vhost,
             ..self.request.clone()
         };
-        let stored = outcome(to.ask(request).await?);
+        let stored = outcome(self.replacement.clone().set(to, request).await?);
         let (Ok(()), Some(action)) = (&stored, self.action) else {
             return Ok(stored);
         };

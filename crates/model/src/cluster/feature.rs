@@ -31,6 +31,8 @@ macro_rules! features {
 features! {
     /// A user's password can have RabbitMQ's PBKDF2 hash.
     Pbkdf2Hashes since 7,
+    /// The request `SetOwnSchedule`.
+    OwnSchedules since 7,
 }
 
 impl Feature {

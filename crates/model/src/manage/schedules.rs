@@ -2,14 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::schedule::{Progress, ScheduleSpec};
+use crate::schedule::{Owner, Progress, ScheduleSpec};
 use crate::{MessageId, PublishError, Reasons, VhostId};
 
 /// The most schedules in a [`SchedulePage`].
 pub const PAGE_SCHEDULES_MAX: u32 = 1_000;
 
 family! { Schedules:
-    /// Creates or changes a schedule. Call [`crate::schedule::Calendar::check`] first.
+    /// Creates or replaces a schedule. Call [`crate::schedule::Calendar::check`] first.
     SetSchedule {
         /// The virtual host.
         vhost: VhostId,
@@ -57,6 +57,13 @@ family! { Schedules:
         /// From 1 to [`PAGE_SCHEDULES_MAX`].
         limit: u32,
     } -> Result<SchedulePage, ScheduleError>;
+    /// Like [`SetSchedule`], but refuses to replace the schedule of another [`Owner`].
+    SetOwnSchedule {
+        /// The schedule.
+        set: SetSchedule,
+        /// The earlier names of its job.
+        former_jobs: Vec<String>,
+    } -> Result<(SetOutcome, Box<ScheduleReport>), ScheduleError>;
 }
 
 /// What [`OnSchedule`] does. Repeating a pause or resume changes nothing.
@@ -142,6 +149,8 @@ pub enum ScheduleError {
     NoRoom(String),
     /// The queue has refused the message of a [`RunSchedule`].
     Refused(Refusal),
+    /// The schedule of a [`SetOwnSchedule`] has this other owner.
+    Taken(Box<Owner>),
 }
 
 impl Request {
@@ -150,6 +159,10 @@ impl Request {
     pub const fn queue(&self) -> (VhostId, &String) {
         match self {
             Self::SetSchedule(SetSchedule { vhost, queue, .. })
+            | Self::SetOwnSchedule(SetOwnSchedule {
+                set: SetSchedule { vhost, queue, .. },
+                ..
+            })
             | Self::OnSchedule(OnSchedule { vhost, queue, .. })
             | Self::RunSchedule(RunSchedule { vhost, queue, .. })
             | Self::ListSchedules(ListSchedules { vhost, queue, .. }) => (*vhost, queue),
@@ -162,7 +175,7 @@ impl Request {
         match self {
             Self::OnSchedule(it) => matches!(it.action, ScheduleAction::Show),
             Self::ListSchedules(_) => true,
-            Self::SetSchedule(_) | Self::RunSchedule(_) => false,
+            Self::SetSchedule(_) | Self::SetOwnSchedule(_) | Self::RunSchedule(_) => false,
         }
     }
 }
@@ -178,11 +191,14 @@ impl ScheduleReport {
 impl Reply {
     pub(super) fn weight_bytes(&self) -> usize {
         match self {
-            Self::SetSchedule(Ok((_, it))) | Self::OnSchedule(Ok(it)) => it.weight_bytes(),
+            Self::SetSchedule(Ok((_, it)))
+            | Self::SetOwnSchedule(Ok((_, it)))
+            | Self::OnSchedule(Ok(it)) => it.weight_bytes(),
             Self::ListSchedules(Ok(page)) => {
                 (page.schedules.iter().map(ScheduleReport::weight_bytes)).sum()
             }
             Self::SetSchedule(Err(_))
+            | Self::SetOwnSchedule(Err(_))
             | Self::OnSchedule(Err(_))
             | Self::ListSchedules(Err(_))
             | Self::RunSchedule(_) => 0,

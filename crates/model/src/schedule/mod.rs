@@ -2,6 +2,7 @@
 //! ([ADR 35](../../../../docs/development/adr/0035-schedules.md)). All their times are wall times.
 
 mod calendar;
+mod owner;
 mod pattern;
 
 use bytes::Bytes;
@@ -10,6 +11,7 @@ use sha2::{Digest, Sha256};
 use tanda_wire::amqp::Table;
 
 pub use self::calendar::{Calendar, rfc_3339, zone_data_version};
+pub use self::owner::Owner;
 use self::pattern::Pattern;
 use crate::Millis;
 

@@ -149,6 +149,8 @@ function read(values: Values, old?: Schedule) {
     spread_ms: ms("spread"),
     catch_up_ms: ms("catch-up"),
     id_header: text("id"),
+    // The form has shown the tenant and the job name that it changes.
+    replace: old !== undefined,
     message: {
       payload: lines(typed) === lines(stored) ? stored : typed,
       payload_encoding: values.has("base64") ? "base64" : "string",

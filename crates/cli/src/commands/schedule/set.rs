@@ -51,6 +51,9 @@ pub(crate) struct SetArgs {
     /// Pause the schedule; without this flag, an existing one keeps its state
     #[arg(long)]
     paused: bool,
+    /// Replace a schedule of this name even if it has another tenant or job name
+    #[arg(long)]
+    replace: bool,
     /// Use the contents of a file as the payload
     #[arg(long, value_name = "PATH", conflicts_with = "payload")]
     file: Option<PathBuf>,
@@ -90,6 +93,8 @@ pub(super) async fn run(args: SetArgs, mut target: Target) -> Result<(), Failure
         catch_up_ms: args.catch_up,
         id_header: args.id_header,
         paused: args.paused,
+        replace: args.replace,
+        former_jobs: Vec::new(),
         message: ScheduleMessage {
             payload: data_encoding::BASE64.encode(&payload),
             payload_encoding: Some(Encoding::Base64),

@@ -134,6 +134,10 @@ pub(super) fn assert_old_ones_work(cluster: &Cluster, index: usize) {
 pub(super) fn assert_new_ones_are_refused(node: &Broker) {
     let session = send(node, "GET /api/tanda/session", "").json();
     assert_eq!(session["account"]["needs_finalize"], true);
+    let schedule = "PUT /api/tanda/queues/old-created/schedules/owned";
+    let of = |tenant| format!(r#"{{"cron":"@yearly","message":{{"tenant":"{tenant}"}}}}"#);
+    assert_accepted(node, &[(schedule, &of("acme"))]);
+    assert_eq!(send(node, schedule, &of("globex")).status, 409);
     for (request, body) in NEW {
         let response = send(node, request, body);
         let has_advice = response.text.contains("cluster finalize");

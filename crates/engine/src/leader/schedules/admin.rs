@@ -5,9 +5,9 @@ use std::sync::Arc;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::schedules::{
     ListSchedules, OnSchedule, PAGE_SCHEDULES_MAX, Ran, Refusal, Reply, Request, ScheduleAction,
-    ScheduleError, SchedulePage, ScheduleReport, SetOutcome, SetSchedule,
+    ScheduleError, SchedulePage, ScheduleReport, SetOutcome, SetOwnSchedule, SetSchedule,
 };
-use tanda_model::schedule::{Miss, MissCause, Progress, SCHEDULES_MAX, ScheduleSpec};
+use tanda_model::schedule::{Miss, MissCause, Owner, Progress, SCHEDULES_MAX, ScheduleSpec};
 use tanda_model::{Millis, PublishBatch, PublishError, PublishResult, Reasons, ReplyTo};
 
 use super::ScheduleScratch;
@@ -42,6 +42,9 @@ impl ScheduleAdmin<'_> {
             .ok_or(ScheduleError::QueueNotFound);
         let reply = match request {
             Request::SetSchedule(it) => Reply::SetSchedule(index.and_then(|i| self.set(cx, i, it))),
+            Request::SetOwnSchedule(it) => {
+                Reply::SetOwnSchedule(index.and_then(|index| self.set_own(cx, index, it)))
+            }
             Request::OnSchedule(it) => Reply::OnSchedule(index.and_then(|i| self.act(cx, i, &it))),
             Request::RunSchedule(it) => {
                 Reply::RunSchedule(index.and_then(|index| self.run(cx, index, &it.name)))
@@ -49,6 +52,24 @@ impl ScheduleAdmin<'_> {
             Request::ListSchedules(it) => Reply::ListSchedules(index.map(|i| self.list(i, &it))),
         };
         cx.answer(to, reply.into());
+    }
+
+    fn set_own(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        SetOwnSchedule { set, former_jobs }: SetOwnSchedule,
+    ) -> Result<(SetOutcome, Box<ScheduleReport>), ScheduleError> {
+        (set.spec.check(&set.name)).map_err(ScheduleError::Invalid)?;
+        if let Ok(old) = self.find(index, &set.name) {
+            let queue = self.core.queue(index);
+            let [old, new] = [&*old.spec, &*set.spec]
+                .map(|it| Owner::of(&it.message, &fairness_key_of(queue, &set.name, it)));
+            if !new.may_replace(&old, &former_jobs) {
+                return Err(ScheduleError::Taken(old.into()));
+            }
+        }
+        self.set(cx, index, set)
     }
 
     fn set(

@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use tanda_model::manage::schedules::ScheduleAction::{self, Delete, Pause, Resume, Show};
 use tanda_model::manage::schedules::{
     ListSchedules, OnSchedule, RunSchedule, ScheduleError, ScheduleReport, SetOutcome,
+    SetOwnSchedule,
 };
 use tanda_model::schedule::{Miss, MissCause, Rule, ScheduleSpec};
 use tanda_model::{Content, EngineConfig, Form, Millis, PublishError, WallOffset};
+use tanda_wire::amqp::{ShortStr, TableWriter, Value};
 
 use super::{VHOST, scripted};
 use crate::harness::Harness;
@@ -100,6 +102,43 @@ fn a_message_has_the_fields_of_its_schedule_and_a_new_id() {
         b.advance(20_000);
     }
     assert_eq!(BTreeSet::from_iter(b.take_headers("id")).len(), 6);
+}
+
+#[test]
+fn only_its_owner_replaces_a_schedule() {
+    let spec = |[tenant, job, application]: [&str; 3]| {
+        let mut headers = Vec::new();
+        let mut table = TableWriter::new(&mut headers);
+        for (name, text) in [("tanda-job", job), ("tanda-application", application)] {
+            table.value(ShortStr::clip(name), &Value::text(text));
+        }
+        let mut spec = every(10_000);
+        spec.message.fairness_key = tenant.to_owned();
+        spec.message.headers = headers.into();
+        spec
+    };
+    for (old, new, is_replaced) in [
+        (["acme", "a", ""], ["acme", "a", "shop"], true),
+        (["", "a", ""], ["acme", "a", ""], true),
+        (["acme", "former", ""], ["acme", "a", ""], true),
+        (["acme", "a", "shop"], ["globex", "b", "shop"], true),
+        (["acme", "a", ""], ["globex", "a", ""], false),
+        (["acme", "", ""], ["", "", ""], false),
+        (["acme", "former", ""], ["globex", "a", ""], false),
+        (["", "a", ""], ["", "b", ""], false),
+        (["", "", ""], ["", "a", ""], false),
+        (["acme", "a", "shop"], ["acme", "b", "blog"], false),
+    ] {
+        let mut b = with_schedule("", spec(old));
+        let result = b.call(SetOwnSchedule {
+            set: build::set_schedule("jobs", "s", spec(new)),
+            former_jobs: vec!["former".to_owned()],
+        });
+        let is_taken = matches!(result, Err(ScheduleError::Taken(it)) if it.tenant == old[0]);
+        assert_eq!(is_taken, !is_replaced, "{old:?}, {new:?}");
+        let kept = spec(if is_replaced { new } else { old });
+        assert_eq!(b.on("s", Show).unwrap().spec, kept);
+    }
 }
 
 #[test]

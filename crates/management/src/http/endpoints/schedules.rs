@@ -131,7 +131,14 @@ async fn set(
         spec: new.spec,
         starts_paused: new.starts_paused,
     };
-    let (outcome, report) = target.change(request).await?;
+    let set = async {
+        let outcome = new
+            .replacement
+            .set(&mut state.client.clone(), request)
+            .await?;
+        outcome.map_err(|error| target.problem(error))
+    };
+    let (outcome, report) = target.audited(set).await?;
     let status = match outcome {
         SetOutcome::Created => StatusCode::CREATED,
         SetOutcome::Changed | SetOutcome::Unchanged => StatusCode::OK,
@@ -245,8 +252,15 @@ impl<'a> Target<'a> {
         &self,
         request: impl AdminCall<Reply = Result<T, ScheduleError>>,
     ) -> Result<T, Problem> {
+        self.audited(self.ask(request)).await
+    }
+
+    async fn audited<T>(
+        &self,
+        change: impl Future<Output = Result<T, Problem>>,
+    ) -> Result<T, Problem> {
         let details = format!(", schedule {}", self.name);
-        self.scope.audited(&details, self.ask(request)).await
+        self.scope.audited(&details, change).await
     }
 
     async fn ask<T>(
@@ -274,6 +288,13 @@ impl<'a> Target<'a> {
                 "too_many_schedules",
                 format!("the queue {queue:?} has {SCHEDULES_MAX} schedules, which is the limit"),
                 "delete a schedule, or use another queue",
+            ),
+            ScheduleError::Taken(owner) => Problem::new(
+                StatusCode::CONFLICT,
+                "schedule_taken",
+                format!("the schedule {name:?} of the queue {queue:?} sends {owner}"),
+                "give each tenant's and job's schedule its own name, or replace this one with \
+                 `tanda schedule set --replace` or the field \"replace\"",
             ),
             ScheduleError::Invalid(text) => bad(text),
             ScheduleError::NoRoom(text) => Problem::insufficient_storage(text),

@@ -41,6 +41,10 @@ pub(super) async fn show(
         _ if report.definition.is_paired => Some(format!("{name}.dlq")),
         target => target.map(str::to_owned),
     };
+    let has_target = [Setting::DeadLetterQueue, Setting::DeadLetterExchange]
+        .into_iter()
+        .any(|it| value(it).is_some_and(|it| *it != SettingValue::Flag(false)));
+    let expects_drops = value(Setting::ExpectDrops) == Some(&SettingValue::Flag(true));
     // The debounce is pending for as long as the queue has other ordering groups than its settings.
     let mut pending = report.policy.pending.iter();
     let is_debounce_pending = pending.any(|it| it == Setting::Debounce.name());
@@ -56,6 +60,7 @@ pub(super) async fn show(
         has_idempotency_keys: key(Setting::DedupKey).is_none_or(|it| is_by_idempotency_key(&it)),
         lookup_needs_fairness_key: key(Setting::DedupKey)
             .is_some_and(|it| it.iter().any(|part| part.kind == KeyKind::FairnessKey)),
+        loses_failed_jobs: !has_target && !expects_drops,
         dead_letter_queue: dead_letter_queue
             .filter(|it| auth.principal.has_any_permission(&vhost, it)),
     }))
