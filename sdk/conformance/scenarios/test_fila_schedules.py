@@ -52,6 +52,13 @@ def test_an_unchanged_set_changes_nothing(fila: Fila, manage: Management, broker
     assert broker.api(path) == paused
 
 
+def test_only_replace_changes_the_tenant(fila: Fila, manage: Management, name: str) -> None:
+    first, second = ({"name": "a", "cron": "@yearly", "message": {"fairness_key": it}} for it in "ag")
+    manage("set_schedule", fila.create(name), **first).ok()
+    manage("set_schedule", name, **second).error("http", "schedule_taken", status=409, retryable=False)
+    has(manage("set_schedule", name, **second, replace=True).ok()["message"], fairness_key="g")
+
+
 def test_a_wrong_schedule_is_refused_with_the_cause(fila: Fila, manage: Management, name: str) -> None:
     manage("set_schedule", name, name="a", cron="@daily").error("http", "queue_not_found", status=404)
     fila.create(name)

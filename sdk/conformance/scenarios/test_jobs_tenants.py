@@ -49,34 +49,41 @@ def test_a_schedule_never_replaces_that_of_another_tenant(jobs, broker, name):
         return jobs.call("schedule", name="a", schedule="daily", cron=cron, args={"text": "x"}, tenant=tenant)
 
     jobs.define("a", name)
+    schedule("0 0 * * *", None).ok()
     schedule("1 0 * * *", "acme").ok()
     for tenant in ("globex", None):
-        message = schedule("2 0 * * *", tenant).error()["message"]
-        assert all(it in message for it in ("daily", "acme", tenant or ""))
+        message = schedule("2 0 * * *", tenant).error("http", "schedule_taken", status=409)["message"]
+        assert all(it in message for it in ("daily", "acme"))
     has(broker.api(f"tanda/queues/{name}/schedules/daily"), cron="1 0 * * *")
     schedule("3 0 * * *", "acme").ok()
     has(broker.api(f"tanda/queues/{name}/schedules/daily"), cron="3 0 * * *")
 
 
-def test_replacing_the_schedule_of_another_job_warns(open_jobs, jobs, broker, name):
+def test_a_schedule_never_replaces_that_of_another_job(open_jobs, jobs, broker, name):
+    def schedule(client, job):
+        return client.call("schedule", name=job, schedule=name, cron="@yearly", args={"text": job})
+
     newer = open_jobs(url_of(broker))
     jobs.define("original", name)
     newer.define("renamed", name, former_names=["original"])
     newer.define("unrelated", name)
-    for client, job in [(jobs, "original"), (jobs, "original"), (newer, "renamed"), (newer, "unrelated")]:
-        client.call("schedule", name=job, schedule=name, cron="@yearly", args={"text": job}).ok()
-    jobs.driver.logged(name, "renamed", "unrelated")
-    assert not [it for it in jobs.driver.log if "original" in it]
+    for client, job in [(jobs, "original"), (jobs, "original"), (newer, "renamed")]:
+        schedule(client, job).ok()
+    assert "renamed" in schedule(newer, "unrelated").error("http", "schedule_taken")["message"]
     broker.api(f"tanda/queues/{name}/schedules/{name}/run", "POST", {})
-    has(stored(broker, name)[0]["headers"], **{"tanda-job": "unrelated"})
+    has(stored(broker, name)[0]["headers"], **{"tanda-job": "renamed"})
 
 
-def test_a_login_that_may_not_read_schedules_still_sets_them(open_jobs, broker, name):
+def test_a_login_that_may_not_read_schedules_replaces_only_its_own(open_jobs, broker, name):
+    def schedule(cron, tenant):
+        return jobs.call("schedule", name="a", schedule="daily", cron=cron, args={"text": "x"}, tenant=tenant)
+
     broker.api(f"tanda/queues/{name}/settings", "POST", {})
     broker.api(f"users/{name}", "PUT", {"password": "a-password", "tags": "management"})
     broker.api(f"permissions/%2F/{name}", "PUT", {"configure": ".*", "write": ".*", "read": "^$"})
     jobs = open_jobs(url_of(broker).replace("//", f"//{name}:a-password@"), api_key=None)
     jobs.define("a", name)
-    jobs.call("schedule", name="a", schedule="daily", cron="@yearly", args={"text": "x"}).ok()
-    jobs.driver.logged("daily", "tenant")
+    schedule("@daily", "acme").ok()
+    schedule("@yearly", "acme").ok()
+    schedule("@hourly", "globex").error("http", "schedule_taken")
     has(broker.api(f"tanda/queues/{name}/schedules/daily"), cron="@yearly")

@@ -150,14 +150,13 @@ func (b *broker) selector(ctx context.Context, job trackedJob) (manage.Selector,
 	return manage.ByIdempotencyKey(job.key), err
 }
 
-// adapt gives m the headers that its queue reads, and refuses an option that it would ignore.
+// adapt gives m the headers that its queue reads, and refuses a queue that does not suit it.
 func (b *broker) adapt(ctx context.Context, m fila.Message) (adapted fila.Message, err error) {
-	if adapted = m; needsSettings(m) {
-		err = b.queues.require(ctx, m.Queue, func(s manage.JobSettings) (err error) {
-			adapted.Headers, err = headersFor(m, s)
-			return err
-		})
-	}
+	adapted = m
+	err = b.queues.require(ctx, m.Queue, func(s manage.JobSettings) (err error) {
+		adapted.Headers, err = headersFor(m, s)
+		return err
+	})
 	return adapted, err
 }
 

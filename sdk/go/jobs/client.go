@@ -155,9 +155,9 @@ func (c *Client) CancelWith(
 // SetSchedules sets all schedules of an application. Call it in a deployment, and not in a worker.
 //
 // It deletes the schedules that an earlier call with this application has set and that entries
-// lacks, and returns their names. It adopts a schedule of no application that has the same name,
-// job and tenant. Any other schedule with a listed name fails the call before it changes anything.
-// Repeating the call neither skips nor repeats an occurrence.
+// lacks, and returns their names. It adopts a schedule of no application that has the same name
+// and job, and no other tenant. Any other schedule with a listed name fails the call before it
+// changes anything. Repeating the call neither skips nor repeats an occurrence.
 func (c *Client) SetSchedules(
 	ctx context.Context, application string, entries ...ScheduleEntry,
 ) (deleted []string, _ error) {

@@ -128,8 +128,8 @@ func (d *Definition[Args]) Final(args Args) *Final {
 // replaces spec.Message, and passes through no middleware. An unchanged schedule keeps its state,
 // so an application can call this at every start.
 //
-// A queue's schedules share their names. Schedule fails if the name belongs to another tenant, and
-// logs a warning if it replaces the schedule of another job.
+// A queue's schedules share their names. Schedule fails with [manage.ScheduleTaken] if the name
+// belongs to another tenant or job.
 func (d *Definition[Args]) Schedule(
 	ctx context.Context, client *Client, name string, spec manage.ScheduleSpec, args Args,
 	options ...SendOption,
@@ -138,7 +138,7 @@ func (d *Definition[Args]) Schedule(
 	if err != nil {
 		return err
 	}
-	return client.backend.schedules().setOne(ctx, s)
+	return client.backend.schedules().put(ctx, s)
 }
 
 // ScheduleEntry returns the arguments of [Definition.Schedule] for [Client.SetSchedules], which

@@ -27,17 +27,13 @@ func optionHeaders(s manage.JobSettings) [5]optionHeader {
 	}
 }
 
-func needsSettings(m fila.Message) bool {
-	for _, h := range optionHeaders(manage.JobSettings{}) {
-		if _, ok := m.Headers[h.byDefault]; ok {
-			return true
-		}
-	}
-	return m.IdempotencyKey != ""
-}
-
-// headersFor returns the headers of m, with the names that its queue reads.
+// headersFor returns the headers of m, with the names that its queue reads. It fails if the queue
+// would delete the job after a failure, or ignore one of its options.
 func headersFor(m fila.Message, s manage.JobSettings) (map[string]string, error) {
+	if s.LosesFailedJobs {
+		return nil, invalid("the queue %q has no dead-letter target, so it would delete a failed job; "+
+			"run `tanda queue update %[1]s --dead-letter-queue true`, or set expect-drops", m.Queue)
+	}
 	const ignored = "the queue %q would ignore %s; it needs %s"
 	if m.IdempotencyKey != "" && !s.HasIdempotencyKeys {
 		const setting = "idempotency-key as its dedup-key"

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"strings"
@@ -179,12 +178,9 @@ func TestCloseEndsTheHTTPConnections(t *testing.T) {
 	})
 }
 
-func TestOnlyOptionsNeedTheRouteOfTheSettings(t *testing.T) {
-	b, requests := serve(t, `404 {"error":{"code":"not_found"}}`)
-	if _, err := b.adapt(t.Context(), fila.Message{Queue: "q"}); err != nil || requests.Load() > 0 {
-		t.Error(err, requests.Load())
-	}
-	_, err := b.adapt(t.Context(), fila.Message{Queue: "q", IdempotencyKey: "k"})
+func TestASendNeedsTheRouteOfTheSettings(t *testing.T) {
+	b, _ := serve(t, `404 {"error":{"code":"not_found"}}`)
+	_, err := b.adapt(t.Context(), fila.Message{Queue: "q"})
 	if !strings.Contains(fmt.Sprint(err), "upgrade the broker") {
 		t.Error(err)
 	}
@@ -203,32 +199,32 @@ func TestAnIgnoredUniqueKeyNamesAllItsSettings(t *testing.T) {
 	}
 }
 
-func TestAScheduleIsReadBeforeItIsReplaced(t *testing.T) {
-	existing := func(tenant, job string) string {
-		const answer = `200 {"message":{"fairness_key":%q,"headers":{"tanda-job":%q}}}`
-		return fmt.Sprintf(answer, tenant, job)
+func TestAQueueThatLosesFailedJobsIsRefusedUntilItIsChanged(t *testing.T) {
+	b, requests := serve(t, `200 {"loses_failed_jobs":true}`, "200 {}")
+	_, err := b.adapt(t.Context(), fila.Message{Queue: "q"})
+	if !strings.Contains(fmt.Sprint(err), "tanda queue update q --dead-letter-queue true") {
+		t.Error(err)
 	}
-	for _, test := range []struct{ answer, failure, warning string }{
-		{`404 {"error":{"code":"schedule_not_found"}}`, "", ""},
-		{existing("acme", "report"), "", ""},
-		{existing("acme", "summary"), "", ""},
-		{existing("acme", "backup"), "", "schedule=daily previous=backup job=report"},
-		{`200 {"message":{"fairness_key":"acme"}}`, "", `previous="" job=report`},
-		{`403 {"error":{"code":"forbidden"}}`, "", "cannot read"},
-		{existing("globex", "report"), `the tenant "globex", but this job has the tenant "acme"`, ""},
-		{existing("", "report"), "has no tenant", ""},
-		{`500 {"error":{"code":"internal"}}`, "HTTP 500", ""},
+	for range 2 {
+		if _, err := b.adapt(t.Context(), fila.Message{Queue: "q"}); err != nil || requests.Load() != 2 {
+			t.Error(err, requests.Load())
+		}
+	}
+}
+
+func TestTheFakeKeepsTheScheduleOfAnotherTenantOrJob(t *testing.T) {
+	store := &fakeSchedules{jobs: map[string]fila.Message{}}
+	for _, test := range []struct {
+		job, tenant string
+		isTaken     bool
+	}{
+		{"summary", "", false}, {"report", "acme", false},
+		{"report", "globex", true}, {"report", "", true}, {"backup", "acme", true},
 	} {
-		var log strings.Builder
-		b, requests := serve(t, test.answer, "200 {}")
-		b.log = slog.New(slog.NewTextHandler(&log, nil))
-		err := Define[note]("report", FormerNames("summary")).Schedule(t.Context(),
-			&Client{backend: b}, "daily", manage.ScheduleSpec{}, note{"x"}, Tenant("acme"))
-		replaced := requests.Load() == 2
-		if replaced != (test.failure == "") || replaced != (err == nil) ||
-			!strings.Contains(fmt.Sprint(err), test.failure) ||
-			(log.Len() == 0) != (test.warning == "") || !strings.Contains(log.String(), test.warning) {
-			t.Errorf("%s: %v after %d requests; log: %q", test.answer, err, requests.Load(), &log)
+		job := fila.Message{Queue: "q", FairnessKey: test.tenant, Headers: map[string]string{NameHeader: test.job}}
+		err := store.put(t.Context(), schedule{name: "daily", job: job, jobNames: []string{test.job, "summary"}})
+		if errors.Is(err, manage.ScheduleTaken) != test.isTaken {
+			t.Errorf("%+v: %v", test, err)
 		}
 	}
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"net/http"
 	"slices"
 
 	"tanda.invalid/tanda/fila"
@@ -20,32 +18,29 @@ type schedule struct {
 	jobNames []string // The current name and the former ones.
 }
 
-// set creates or replaces the schedule, unless it belongs to another tenant.
-func (s schedule) set(ctx context.Context, api *manage.Client, log *slog.Logger) error {
-	queue, job := s.job.Queue, s.jobNames[0]
-	previousJob := job
-	var refusal *manage.Error
-	switch existing, err := api.Schedule(ctx, queue, s.name); {
-	case errors.Is(err, manage.ScheduleNotFound):
-	case errors.As(err, &refusal) && refusal.Status == http.StatusForbidden:
-		log.Warn("cannot read the schedule, so this call may replace that of another tenant or job",
-			"queue", queue, "schedule", s.name, "error", err)
-	case err != nil:
-		return err
-	case existing.Message.FairnessKey != s.job.FairnessKey:
-		return invalid("the schedule %q of the queue %q has %s, but this job has %s; "+
-			"a queue's schedules share their names, so include the tenant in the name",
-			s.name, queue, describeTenant(existing.Message.FairnessKey),
-			describeTenant(s.job.FairnessKey))
-	default:
-		previousJob, _ = existing.Message.Headers[NameHeader].(string)
-	}
-	_, err := api.SetSchedule(ctx, queue, s.name, s.specWithJob())
-	if err == nil && !slices.Contains(s.jobNames, previousJob) {
-		log.Warn("replaced the schedule of another job; give each job's schedule its own name",
-			"queue", queue, "schedule", s.name, "previous", previousJob, "job", job)
+// set creates or replaces the schedule, unless it belongs to another tenant or job.
+func (s schedule) set(ctx context.Context, api *manage.Client) error {
+	spec := s.specWithJob()
+	_, err := api.SetSchedule(ctx, s.job.Queue, s.name, spec)
+	// A node that checks no owners would refuse the former names.
+	if errors.Is(err, manage.ScheduleTaken) && len(s.jobNames) > 1 {
+		spec.FormerJobs = s.jobNames[1:]
+		_, err = api.SetSchedule(ctx, s.job.Queue, s.name, spec)
 	}
 	return err
+}
+
+// conflict says why s may not replace a schedule that sends job for tenant, or returns "".
+func (s schedule) conflict(job, tenant string) string {
+	switch {
+	case job == "":
+		return fmt.Sprintf("has a message without a job name instead of the job %q", s.jobNames[0])
+	case !slices.Contains(s.jobNames, job):
+		return fmt.Sprintf("has the job %q instead of the job %q", job, s.jobNames[0])
+	case tenant != "" && tenant != s.job.FairnessKey:
+		return fmt.Sprintf("has the tenant %q instead of %s", tenant, describeTenant(s.job.FairnessKey))
+	}
+	return ""
 }
 
 func (s schedule) specWithJob() manage.ScheduleSpec {

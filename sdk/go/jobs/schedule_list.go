@@ -15,11 +15,9 @@ type ScheduleEntry struct {
 
 // scheduleStore has the schedules of a broker or of a [Fake].
 type scheduleStore interface {
-	// setOne is [Definition.Schedule].
-	setOne(ctx context.Context, s schedule) error
 	// existing reads all queues that the login may read, which must include needed.
 	existing(ctx context.Context, needed []string) ([]existingSchedule, error)
-	// checkOptions fails if the queue would ignore an option of the job.
+	// checkOptions fails if the queue's settings do not suit the job.
 	checkOptions(ctx context.Context, s schedule) error
 	put(ctx context.Context, s schedule) error
 	// delete accepts that the schedule is already gone.
@@ -96,7 +94,9 @@ func (l *scheduleList) obsolete(existing []existingSchedule) (found []existingSc
 		isListed, isOwn := ok && s.job.Queue == old.queue, old.application == l.application
 		if isOwn && !isListed {
 			found = append(found, old)
-		} else if conflict := old.conflict(s); !isOwn && isListed && conflict != "" {
+		} else if isOwn || !isListed {
+			continue
+		} else if conflict := old.conflict(s); conflict != "" {
 			return nil, invalid("the schedule %q of the queue %q %s; use another name, or delete "+
 				"that schedule. No schedule was changed", old.name, old.queue, conflict)
 		}
@@ -106,16 +106,8 @@ func (l *scheduleList) obsolete(existing []existingSchedule) (found []existingSc
 
 // conflict says why s may not adopt the schedule, or returns "".
 func (old existingSchedule) conflict(s schedule) string {
-	switch job := s.job.Headers[NameHeader]; {
-	case old.application != "":
+	if old.application != "" {
 		return fmt.Sprintf("belongs to the application %q", old.application)
-	case old.job == "":
-		return fmt.Sprintf("sends a message without a job name, but the list has the job %q", job)
-	case !slices.Contains(s.jobNames, old.job):
-		return fmt.Sprintf("sends the job %q, but the list has the job %q", old.job, job)
-	case old.tenant != s.job.FairnessKey:
-		return fmt.Sprintf("has %s, but the list has %s",
-			describeTenant(old.tenant), describeTenant(s.job.FairnessKey))
 	}
-	return ""
+	return s.conflict(old.job, old.tenant)
 }

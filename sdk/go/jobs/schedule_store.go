@@ -3,6 +3,7 @@ package jobs
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"sync"
@@ -13,10 +14,6 @@ import (
 
 // brokerSchedules is the [scheduleStore] of a broker.
 type brokerSchedules struct{ *broker }
-
-func (b brokerSchedules) setOne(ctx context.Context, s schedule) error {
-	return b.withAdapted(ctx, s, func(s schedule) error { return s.set(ctx, b.api, b.log) })
-}
 
 func (b brokerSchedules) existing(
 	ctx context.Context, needed []string,
@@ -48,10 +45,7 @@ func (b brokerSchedules) checkOptions(ctx context.Context, s schedule) error {
 }
 
 func (b brokerSchedules) put(ctx context.Context, s schedule) error {
-	return b.withAdapted(ctx, s, func(s schedule) error {
-		_, err := b.api.SetSchedule(ctx, s.job.Queue, s.name, s.specWithJob())
-		return err
-	})
+	return b.withAdapted(ctx, s, func(s schedule) error { return s.set(ctx, b.api) })
 }
 
 func (b brokerSchedules) delete(ctx context.Context, queue, name string) error {
@@ -78,8 +72,6 @@ type fakeSchedules struct {
 	jobs map[string]fila.Message // By the schedule's name.
 }
 
-func (f *fakeSchedules) setOne(ctx context.Context, s schedule) error { return f.put(ctx, s) }
-
 func (f *fakeSchedules) existing(context.Context, []string) (found []existingSchedule, _ error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -96,6 +88,14 @@ func (*fakeSchedules) checkOptions(context.Context, schedule) error { return nil
 func (f *fakeSchedules) put(_ context.Context, s schedule) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	old, application := f.jobs[s.name], s.job.Headers[applicationHeader]
+	isSameList := application != "" && application == old.Headers[applicationHeader]
+	if old.Queue == s.job.Queue && !isSameList && !s.spec.Replace {
+		if conflict := s.conflict(old.Headers[NameHeader], old.FairnessKey); conflict != "" {
+			text := fmt.Sprintf("the schedule %q %s; use another name", s.name, conflict)
+			return &manage.Error{Status: http.StatusConflict, Code: manage.ScheduleTaken, Message: text}
+		}
+	}
 	f.jobs[s.name] = s.job
 	return nil
 }

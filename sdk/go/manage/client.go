@@ -299,6 +299,7 @@ func (c *Client) Purge(ctx context.Context, queue string, opts PurgeOptions) (ui
 
 // SetSchedule creates or changes a schedule, which stores a message in the queue at set times. An
 // unchanged one keeps its state, so an application can call this at every start. It fails with
+// [ScheduleTaken] if the existing schedule has another tenant or job name, and with
 // [TooManySchedules] at the queue's limit.
 func (c *Client) SetSchedule(ctx context.Context, queue, name string, spec ScheduleSpec) (Schedule, error) {
 	var response scheduleResponse

@@ -20,6 +20,7 @@ const (
 	MessageLeased      Code = "message_leased"
 	MessageNotDelayed  Code = "message_not_delayed"
 	ScheduleNotFound   Code = "schedule_not_found"
+	ScheduleTaken      Code = "schedule_taken"
 	TooManySchedules   Code = "too_many_schedules"
 	TooManyRemovals    Code = "too_many_removals"
 	BatchNotFound      Code = "batch_not_found"

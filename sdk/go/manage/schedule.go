@@ -24,6 +24,10 @@ type ScheduleSpec struct {
 	// Paused creates the schedule paused. An existing schedule keeps its state.
 	Paused  bool
 	Message ScheduledMessage
+	// Replace replaces a schedule of the same name even if it has another tenant or job name.
+	Replace bool
+	// FormerJobs has the job names that count as the same job in an existing schedule.
+	FormerJobs []string
 }
 
 // ScheduledMessage is the message that a schedule stores. All fields are optional.
@@ -67,14 +71,16 @@ type ScheduleFilter struct {
 
 // specJSON is a [ScheduleSpec] in the HTTP API.
 type specJSON struct {
-	Cron      string      `json:"cron,omitempty"`
-	TimeZone  string      `json:"time_zone,omitempty"`
-	EveryMS   int64       `json:"every_ms,omitempty"`
-	SpreadMS  int64       `json:"spread_ms,omitempty"`
-	CatchUpMS int64       `json:"catch_up_ms,omitempty"`
-	IDHeader  string      `json:"id_header,omitempty"`
-	Paused    bool        `json:"paused,omitempty"`
-	Message   messageJSON `json:"message"`
+	Cron       string      `json:"cron,omitempty"`
+	TimeZone   string      `json:"time_zone,omitempty"`
+	EveryMS    int64       `json:"every_ms,omitempty"`
+	SpreadMS   int64       `json:"spread_ms,omitempty"`
+	CatchUpMS  int64       `json:"catch_up_ms,omitempty"`
+	IDHeader   string      `json:"id_header,omitempty"`
+	Paused     bool        `json:"paused,omitempty"`
+	Message    messageJSON `json:"message"`
+	Replace    bool        `json:"replace,omitempty"`
+	FormerJobs []string    `json:"former_jobs,omitempty"`
 }
 
 type messageJSON struct {
@@ -93,7 +99,7 @@ func (s ScheduleSpec) request() specJSON {
 	ms, m := link.Milliseconds, s.Message
 	return specJSON{
 		Cron: s.Cron, TimeZone: s.TimeZone, EveryMS: ms(s.Every), SpreadMS: ms(s.Spread), CatchUpMS: ms(s.CatchUp),
-		IDHeader: s.IDHeader, Paused: s.Paused,
+		IDHeader: s.IDHeader, Paused: s.Paused, Replace: s.Replace, FormerJobs: s.FormerJobs,
 		Message: messageJSON{
 			Payload: base64.StdEncoding.EncodeToString(m.Payload), Encoding: "base64", FairnessKey: m.FairnessKey,
 			Headers: m.Headers, ContentType: m.ContentType, TTLMS: ms(m.TTL), Weight: m.Weight, Priority: m.Priority,

@@ -36,6 +36,8 @@ type JobSettings struct {
 	LookupNeedsFairnessKey bool `json:"lookup_needs_fairness_key"`
 	// DeadLetterQueue is also empty if the client has no permission on that queue.
 	DeadLetterQueue string `json:"dead_letter_queue"`
+	// LosesFailedJobs means that the queue has neither a dead-letter target nor expect-drops.
+	LosesFailedJobs bool `json:"loses_failed_jobs"`
 
 	_ struct{}
 }

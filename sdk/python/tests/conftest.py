@@ -2,6 +2,9 @@ import threading
 
 import pytest
 
+from tanda.jobs._queues import Queues, QueueSettings
+from tanda.management._records import decode_record
+
 
 @pytest.fixture(autouse=True)
 def no_thread_is_left():
@@ -12,3 +15,9 @@ def no_thread_is_left():
         if thread.name.startswith(("tanda-worker", "tanda-request")):
             thread.join(30)
     assert threading.enumerate() == before
+
+
+@pytest.fixture
+def known_settings(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Lets a test of named jobs do without the HTTP request for a queue's settings."""
+    monkeypatch.setattr(Queues, "_read", lambda *_: decode_record(QueueSettings, {}))

@@ -1,5 +1,6 @@
 """Named jobs against scripted peers: the upgrade, the settings, time limits and forks."""
 
+import asyncio
 import json
 import os
 import re
@@ -78,7 +79,8 @@ def define(jobs: tanda.Jobs) -> Definition[[]]:
     ("login", "authorization"),
     [("", "Bearer env"), (":k%2Fy@", "Bearer k/y"), ("ada:p%40ss@", "Basic YWRhOnBAc3M=")],
 )
-def test_a_plain_send_needs_only_the_upgrade(
+@pytest.mark.usefixtures("known_settings")
+def test_the_upgrade_has_the_path_and_the_login(
     login: str, authorization: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     seen: list[Any] = []
@@ -98,6 +100,7 @@ def test_the_error_of_a_malformed_url_has_no_secret(url: str) -> None:
     assert "secret" not in str(raised.value)
 
 
+@pytest.mark.usefixtures("known_settings")
 def test_a_refused_upgrade_leaves_the_object_usable() -> None:
     def greet(link: Connection) -> None:
         read_head(link)
@@ -113,13 +116,24 @@ def test_a_refused_upgrade_leaves_the_object_usable() -> None:
         job.send()
 
 
-def test_only_options_need_the_route_of_the_settings() -> None:
-    scripts = refuse(404, "not_found"), upgrade([])
-    with peer(*scripts) as address, tanda.Jobs(f"http://{address}") as jobs:
-        job = define(jobs)
-        with pytest.raises(tanda.ManagementError, match="upgrade the broker"):
-            job.options(priority=1).send()
-        job.send()
+def test_a_send_needs_the_route_of_the_settings() -> None:
+    with (
+        peer(refuse(404, "not_found")) as address,
+        tanda.Jobs(f"http://{address}") as jobs,
+        pytest.raises(tanda.ManagementError, match="upgrade the broker"),
+    ):
+        define(jobs).send()
+
+
+def test_concurrent_first_sends_keep_their_order() -> None:
+    async def main(url: str, address: str) -> None:
+        async with tanda.AsyncJobs(url, addresses=address) as jobs:
+            job = jobs.define("a")(lambda job, number: None)
+            await asyncio.gather(*(job.send(it) for it in range(50)))
+
+    with peer(answer(200, SETTINGS)) as address, queue_peer() as fila:
+        asyncio.run(main(f"http://{address}", fila.address))
+    assert [json.loads(it.subject)["number"] for it in fila.of(Op.ENQUEUE)] == list(range(50))
 
 
 def test_settings_come_from_a_host_that_serves_and_outlast_an_outage(
@@ -155,6 +169,7 @@ def test_settings_come_from_a_host_that_serves_and_outlast_an_outage(
         ),
     ],
 )
+@pytest.mark.usefixtures("known_settings")
 def test_a_schedule_has_the_given_times(when: Any, times: dict[str, object]) -> None:
     bodies: list[Any] = []
 
@@ -164,51 +179,13 @@ def test_a_schedule_has_the_given_times(when: Any, times: dict[str, object]) -> 
         link.send(b"HTTP/1.1 400 X\r\ncontent-length: 0\r\n\r\n")
 
     with (
-        peer(refuse(404, "schedule_not_found"), record) as address,
+        peer(record) as address,
         tanda.Jobs(f"http://{address}") as jobs,
         pytest.raises(tanda.ManagementError),
     ):
         define(jobs).schedule("s", when)
     [body] = bodies
     assert body == {**times, "paused": False, "message": body["message"]}
-
-
-def stored_schedule(tenant: str, name: str | None) -> Script:
-    message = {"payload": "{}", "payload_encoding": "text", "fairness_key": tenant, "weight": 1}
-    message |= {"headers": {"tanda-job": name} if name else {}, "priority": 0}
-    message |= dict.fromkeys(["content_type", "ttl_ms"])
-    body = {"name": "daily", "cron": "@daily", "spread_ms": 0, "catch_up_ms": 0, "paused": False}
-    body |= dict.fromkeys(["every_ms", "time_zone", "id_header", "last_time", "missed"])
-    return answer(200, body | {"message": message, "next_times": []})
-
-
-@pytest.mark.parametrize(("tenant", "text"), [("globex", "'globex'"), ("", "no tenant")])
-def test_a_schedule_of_another_tenant_is_kept(tenant: str, text: str) -> None:
-    with (
-        peer(stored_schedule(tenant, "a")) as address,
-        tanda.Jobs(f"http://{address}") as jobs,
-        pytest.raises(tanda.InvalidArgumentError, match=f"'daily'.*{text}.*'acme'.*share"),
-    ):
-        define(jobs).options(tenant="acme").schedule("daily", "@daily")
-
-
-@pytest.mark.parametrize(
-    ("existing", "warning"),
-    [
-        (stored_schedule("", "a"), None),
-        (stored_schedule("", "former"), None),
-        (stored_schedule("", "other"), "'daily'.*'other'.*'a'"),
-        (stored_schedule("", None), "'daily'.*'a'"),
-        (refuse(403, "forbidden"), "may not read.*'daily'"),
-    ],
-)
-def test_replacing_the_schedule_of_another_job_warns(
-    existing: Script, warning: str | None, caplog: pytest.LogCaptureFixture
-) -> None:
-    with peer(existing, stored_schedule("", "a")) as address:
-        jobs = tanda.Jobs(f"http://{address}")
-        jobs.define("a", former_names=["former"])(lambda job: None).schedule("daily", "@daily")
-    assert [bool(re.search(warning, it)) for it in caplog.messages] == [True] * bool(warning)
 
 
 def test_the_error_of_an_ignored_unique_key_names_all_settings() -> None:
@@ -222,6 +199,7 @@ def test_the_error_of_an_ignored_unique_key_names_all_settings() -> None:
 
 
 @pytest.mark.parametrize("refusal", ["item", "request", "connection"])
+@pytest.mark.usefixtures("known_settings")
 def test_the_error_of_an_oversized_job_has_its_size(
     refusal: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -294,7 +272,7 @@ job.send()
 jobs.close()
 """
     seen: list[Any] = []
-    with peer(upgrade(seen), upgrade(seen)) as address:
+    with peer(*[answer(200, SETTINGS), upgrade(seen)] * 2) as address:
         env = os.environ | {"URL": f"http://{address}", "PYTHONPATH": os.pathsep.join(sys.path)}
         subprocess.run([sys.executable, "-c", program], env=env, check=True, timeout=TIMEOUT)
     assert len(seen) == 4

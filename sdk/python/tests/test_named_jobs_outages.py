@@ -86,6 +86,7 @@ def test_a_write_is_not_overlapped_but_the_next_one_avoids_a_silent_host(silent:
         management.delete_schedule("jobs", "daily")
 
 
+@pytest.mark.usefixtures("known_settings")
 def test_requests_start_with_the_host_of_the_fila_connection(
     silent: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -138,7 +139,7 @@ def test_a_first_send_fails_at_once_if_nothing_listens(open_app: Open) -> None:
     with socket.socket() as unused:
         unused.bind(("127.0.0.1", 0))
         app = open_app(f"http://127.0.0.1:{unused.getsockname()[1]}")
-        with app, pytest.raises(tanda.ConnectionLostError, match=r"^cannot connect"):
+        with app, pytest.raises(tanda.ConnectionLostError, match="Connection refused"):
             app.send()
 
 
@@ -166,18 +167,21 @@ def test_sends_use_the_old_settings_during_a_refresh(
         until(lambda: app.send(priority=1) and b"level" in seen[-1])
 
 
-@pytest.mark.parametrize("options", [{}, {"priority": 1}], ids=["connection", "settings"])
+@pytest.mark.parametrize("has_settings", [True, False], ids=["connection", "settings"])
 def test_reconnect_wait_limits_the_wait_for_a_silent_host(
-    open_app: Open, silent: str, options: dict[str, int]
+    open_app: Open, silent: str, has_settings: bool, request: pytest.FixtureRequest
 ) -> None:
+    if has_settings:
+        request.getfixturevalue("known_settings")
     with (
         open_app(f"http://{silent}", reconnect_wait=0.05) as app,
         pytest.raises(tanda.ConnectionLostError, match="reconnect_wait") as raised,
     ):
-        app.send(**options)
+        app.send()
     assert not raised.value.outcome_unknown
 
 
+@pytest.mark.usefixtures("known_settings")
 def test_reconnect_wait_limits_the_creation_of_a_queue(open_app: Open, silent: str) -> None:
     def lack_queue(link: Connection) -> None:
         for _, request_id, _ in link.fila():
@@ -195,6 +199,7 @@ def test_reconnect_wait_limits_the_creation_of_a_queue(open_app: Open, silent: s
         until(fails_in_time)
 
 
+@pytest.mark.usefixtures("known_settings")
 def test_a_send_that_runs_out_of_time_says_whether_it_has_left(open_app: Open) -> None:
     def is_in_doubt() -> bool:
         with pytest.raises(tanda.ConnectionLostError, match="reconnect_wait") as raised:

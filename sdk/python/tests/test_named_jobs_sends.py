@@ -88,12 +88,17 @@ def test_a_cancellation_can_free_the_key(forget_key: bool) -> None:
         assert job.send().duplicate != forget_key
 
 
-def test_the_fake_keeps_the_schedule_of_another_tenant() -> None:
+def test_the_fake_keeps_the_schedule_of_another_tenant_or_job() -> None:
     job = define(jobs := tanda.Jobs())
-    with FakeJobs(jobs) as fake, pytest.raises(tanda.InvalidArgumentError, match=r"acme.*globex"):
-        for tenant in "acme", "acme", "globex":
-            job.options(tenant=tenant).schedule("daily", "@daily")
-    assert fake.schedules["daily"].tenant == "acme"
+    other = jobs.define("b")(lambda job: None)
+    with FakeJobs(jobs) as fake:
+        job.schedule("daily", "@daily")
+        job.options(tenant="acme").schedule("daily", "@daily")
+        for it, tenant in (job, "globex"), (job, ""), (other, "acme"):
+            with pytest.raises(tanda.ManagementError, match="instead of") as raised:
+                it.options(tenant=tenant).schedule("daily", "@daily")
+            assert raised.value.code == "schedule_taken"
+    assert (fake.schedules["daily"].name, fake.schedules["daily"].tenant) == ("a", "acme")
 
 
 def test_drain_limits_only_the_jobs_that_handlers_send(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -64,18 +64,18 @@ test("a schedule never replaces another tenant's, even in concurrent calls", asy
   const results = await Promise.allSettled(["a", "b", undefined, "a"].map(schedule));
   const [first, other, none, same] = results.map((it) => it.reason?.message);
   assert.deepEqual([first, same], [undefined, undefined]);
-  assert.match(other, /"daily".*"a".*"b".*share their names/);
+  assert.match(other, /"daily".*"a".*"b".*another name/);
   assert.match(none, /"a".*no tenant/);
   assert.equal(jobs.schedules.get("daily").job.fairnessKey, "a");
   await jobs.schedule(defineJob("scan", { queue: "other" }), "daily", {}, DAILY);
 });
 
-test("a schedule that replaces another job's warns, unless that is a former name", async () => {
-  const lines = [];
-  const jobs = new TestJobs({ log: (line) => lines.push(line) });
-  for (const job of [defineJob("old"), scan, scan, defineJob("report")]) {
-    await jobs.schedule(job, "daily", {}, DAILY);
-  }
-  assert.equal(lines.length, 1);
-  assert.match(lines[0], /"daily".*"scan".*"report"/);
+test("a schedule never replaces another job's, unless that is a former name", async () => {
+  const jobs = new TestJobs();
+  for (const job of [defineJob("old"), scan, scan]) await jobs.schedule(job, "daily", {}, DAILY);
+  await assert.rejects(jobs.schedule(defineJob("report"), "daily", {}, DAILY), {
+    code: "schedule_taken",
+    message: /"daily".*"scan".*"report"/,
+  });
+  await jobs.schedule(scan, "daily", {}, { ...DAILY, tenant: "adopter" });
 });

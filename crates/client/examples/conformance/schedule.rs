@@ -41,6 +41,7 @@ fn spec(command: Arguments<'_>) -> Result<ScheduleSpec, Failure> {
         .with(command.duration("catch_up_ms"), ScheduleSpec::catch_up)
         .with(command.optional_text("id_header"), ScheduleSpec::id_header)
         .when(command.flag("paused"), ScheduleSpec::paused)
+        .when(command.flag("replace"), ScheduleSpec::replace)
         .payload(message.bytes("payload")?)
         .fairness_key(message.text("fairness_key"))
         .with(

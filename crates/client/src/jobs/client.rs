@@ -119,12 +119,11 @@ impl Jobs {
     /// Creates or changes the schedule `name`, which sends `job` at set times. An application can
     /// call this at every start. No middleware runs.
     ///
-    /// A queue's schedules share their names, so include the tenant in `name`. Replacing the
-    /// schedule of another job logs a warning, unless that is a former name.
+    /// A queue's schedules share their names, so include the tenant in `name`.
     ///
     /// # Errors
-    /// Fails if the times or the job are invalid, another tenant has a schedule of this name, or
-    /// the broker refuses the request.
+    /// Fails if the times or the job are invalid, or the broker refuses the request. The code is
+    /// `schedule_taken` if another tenant or job has a schedule of this name.
     pub async fn schedule(
         &self,
         name: &str,
@@ -133,12 +132,8 @@ impl Jobs {
     ) -> Result<(), JobError> {
         let schedule = JobSchedule::new(name, times, job)?;
         match &self.0.backend {
-            Backend::Broker(broker) => Box::pin(schedule.set(broker, &self.0.log)).await,
-            Backend::Fake(recorder) => {
-                let mut schedules = recorder.schedules();
-                schedules.insert(name.to_owned(), schedule.message);
-                Ok(())
-            }
+            Backend::Broker(broker) => Box::pin(schedule.put(broker)).await,
+            Backend::Fake(recorder) => schedule.record(&mut recorder.schedules()),
         }
     }
 
@@ -146,7 +141,7 @@ impl Jobs {
     ///
     /// The call deletes the schedules that an earlier call with this `application` has set and the
     /// list lacks, and returns their names. It adopts a schedule of no application that has the
-    /// same name, job and tenant. Repeating it neither skips nor repeats an occurrence.
+    /// same name and job, and no other tenant. A repeated call skips and repeats no occurrence.
     ///
     /// # Errors
     /// Fails before any change if another schedule has a listed name. If the broker refuses a

@@ -85,9 +85,6 @@ impl Queue {
         self: &Arc<Self>,
         message: &JobMessage,
     ) -> Result<BTreeMap<String, String>, JobError> {
-        if !Settings::are_needed_for(message) {
-            return Ok(message.headers.clone());
-        }
         // Settings that refuse the message are read again, because an operator may have fixed them.
         let settings = self.cached_settings(|it| it.check(message).is_ok());
         settings.await?.headers(message)

@@ -1,14 +1,13 @@
 //! Schedules of named jobs. All tenants and jobs of a queue share the schedules' names.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::broker::Broker;
 use super::definition::Spec;
-use super::message::NAME_HEADER;
 use super::queues::Queue;
 use super::{JobError, JobMessage, NewJob};
-use crate::log::Log;
-use crate::management::{Management, ManagementError, ScheduleSpec, ScheduledMessage};
+use crate::management::{Management, ManagementError, ScheduleSpec};
 
 pub(super) struct JobSchedule {
     name: String,
@@ -34,18 +33,7 @@ impl JobSchedule {
         })
     }
 
-    /// Like [`Self::put`], but refuses to replace the schedule of another tenant.
-    pub(super) async fn set(&self, broker: &Broker, log: &Log) -> Result<(), JobError> {
-        let old = self.existing(broker, log).await?;
-        old.iter().try_for_each(|it| self.require_tenant(it))?;
-        self.put(broker).await?;
-        if let Some(old) = old {
-            self.warn_of_other_job(&old, log);
-        }
-        Ok(())
-    }
-
-    /// Fails if the queue would ignore an option of the job.
+    /// Fails if the queue's settings do not suit the job.
     pub(super) async fn check_options(&self, broker: &Broker) -> Result<(), JobError> {
         let queue = &self.queue(broker);
         let headers = queue.create_if_missing(|| queue.headers(&self.message));
@@ -56,76 +44,77 @@ impl JobSchedule {
         let queue = &self.queue(broker);
         let put = || async move {
             let headers = queue.headers(&self.message).await?.into_iter();
-            let spec = &headers.fold(self.spec.clone(), |it, (name, value)| {
+            let spec = headers.fold(self.spec.clone(), |it, (name, value)| {
                 it.header(name, value)
             });
-            let (name, queue) = (&self.name, &self.message.queue);
-            let put = |host: Management| async move {
-                host.set_schedule(queue, name, spec.clone()).await
-            };
-            broker.hosts.change(put).await
+            let former: Vec<_> = self.former_jobs().collect();
+            // A node that checks no owners would refuse the former names.
+            match self.send(broker, &spec).await {
+                Err(error) if error.has_code("schedule_taken") && !former.is_empty() => {
+                    self.send(broker, &spec.former_jobs(former)).await
+                }
+                result => result,
+            }
         };
-        queue.create_if_missing(put).await.map(drop)
+        queue.create_if_missing(put).await
+    }
+
+    /// Like [`Self::put`], for the jobs of a fake's schedules.
+    pub(super) fn record(self, jobs: &mut BTreeMap<String, JobMessage>) -> Result<(), JobError> {
+        let old = jobs
+            .get(&self.name)
+            .filter(|it| it.queue == self.message.queue);
+        if let Some(old) = old.filter(|_| !self.spec.replace)
+            && let Some(conflict) = self.conflict(Some(old.name()), &old.fairness_key)
+        {
+            return Err(JobError::Management(ManagementError::Rejected {
+                status: 409,
+                code: "schedule_taken".to_owned(),
+                message: format!("the schedule {:?} {conflict}; use another name", self.name),
+            }));
+        }
+        jobs.insert(self.name, self.message);
+        Ok(())
+    }
+
+    /// Says why this may not replace a schedule that sends `job` for `tenant`.
+    pub(super) fn conflict(&self, job: Option<&str>, tenant: &str) -> Option<String> {
+        let [old, new] = if !self.definition.names().any(|it| Some(it) == job) {
+            [job, Some(self.definition.name)].map(describe_job)
+        } else if !tenant.is_empty() && tenant != self.message.fairness_key {
+            [tenant, &*self.message.fairness_key].map(describe_tenant)
+        } else {
+            return None;
+        };
+        Some(format!("has {old} instead of {new}"))
+    }
+
+    async fn send(&self, broker: &Broker, spec: &ScheduleSpec) -> Result<(), JobError> {
+        let (name, queue) = (&self.name, &self.message.queue);
+        let put =
+            |host: Management| async move { host.set_schedule(queue, name, spec.clone()).await };
+        broker.hosts.change(put).await.map(drop)
+    }
+
+    fn former_jobs(&self) -> impl Iterator<Item = &'static str> {
+        let names = self.definition.names();
+        names.filter(|it| *it != self.definition.name)
     }
 
     fn queue(&self, broker: &Broker) -> Arc<Queue> {
         let message = &self.message;
         broker.queues.get(&message.queue, message.is_unique())
     }
-
-    async fn existing(
-        &self,
-        broker: &Broker,
-        log: &Log,
-    ) -> Result<Option<ScheduledMessage>, JobError> {
-        let (name, queue) = (&self.name, &self.message.queue);
-        let read = |host: Management| async move { host.schedule(queue, name).await };
-        match broker.hosts.read(read).await {
-            Err(JobError::Management(ManagementError::Rejected { status: 404, .. })) => Ok(None),
-            Err(JobError::Management(error @ ManagementError::Rejected { status: 403, .. })) => {
-                let detail = format!("queue {queue:?}, schedule {name:?}: {error}");
-                log.write("cannot check whether another tenant has a schedule", detail);
-                Ok(None)
-            }
-            result => result.map(|it| Some(it.spec.message)),
-        }
-    }
-
-    fn require_tenant(&self, old: &ScheduledMessage) -> Result<(), JobError> {
-        let tenants = [&*old.fairness_key, &*self.spec.message.fairness_key];
-        if old.fairness_key == self.spec.message.fairness_key {
-            return Ok(());
-        }
-        let [old, new] = tenants.map(describe_tenant);
-        Err(JobError::Invalid(format!(
-            "the schedule {:?} of the queue {:?} has {old}, but this job has {new}; a queue's \
-             schedules share their names, so include the tenant in the name",
-            self.name, self.message.queue
-        )))
-    }
-
-    fn warn_of_other_job(&self, old: &ScheduledMessage, log: &Log) {
-        let old = match old.headers.get(NAME_HEADER).and_then(|it| it.as_str()) {
-            Some(old) if self.definition.names().any(|it| it == old) => return,
-            old => describe_job(old),
-        };
-        let detail = format!(
-            "the schedule {:?} of the queue {:?} now sends the job {:?} instead of {old}; to \
-             keep both, give each schedule its own name",
-            self.name, self.message.queue, self.definition.name
-        );
-        log.write("replaced the schedule of another job", detail);
-    }
 }
 
-pub(super) fn describe_job(name: Option<&str>) -> String {
+fn describe_job(name: Option<&str>) -> String {
     match name {
         Some(name) => format!("the job {name:?}"),
         None => "a message without a job name".to_owned(),
     }
 }
 
-pub(super) fn describe_tenant(tenant: &str) -> String {
+fn describe_tenant(tenant: &str) -> String {
     match tenant {
         "" => "no tenant".to_owned(),
         tenant => format!("the tenant {tenant:?}"),

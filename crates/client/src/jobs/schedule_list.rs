@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::broker::Broker;
 use super::message::NAME_HEADER;
-use super::schedule::{JobSchedule, describe_job, describe_tenant};
+use super::schedule::JobSchedule;
 use super::{JobError, JobMessage, NewJob};
 use crate::management::{Management, ManagementError, Schedule, ScheduleSpec};
 
@@ -160,12 +160,8 @@ impl Existing {
         let job = self.job.as_deref();
         let conflict = if let Some(application) = &self.application {
             format!("belongs to the application {application:?}")
-        } else if !new.definition.names().any(|it| Some(it) == job) {
-            let [old, new] = [job, Some(new.definition.name)].map(describe_job);
-            format!("sends {old}, but the list has {new}")
-        } else if self.tenant != new.message.fairness_key {
-            let [old, new] = [&*self.tenant, &*new.message.fairness_key].map(describe_tenant);
-            format!("has {old}, but the list has {new}")
+        } else if let Some(conflict) = new.conflict(job, &self.tenant) {
+            conflict
         } else {
             return Ok(());
         };

@@ -43,13 +43,15 @@ impl Settings {
         settings
     }
 
-    pub(super) fn are_needed_for(message: &JobMessage) -> bool {
-        let is_option = |header: &String| Self::default().option(header).is_some();
-        message.idempotency_key.is_some() || message.headers.keys().any(is_option)
-    }
-
-    /// Fails if the queue would ignore an option of the message.
+    /// Fails if the queue would delete the job after a failure, or ignore one of its options.
     pub(super) fn check(&self, message: &JobMessage) -> Result<(), JobError> {
+        if self.0.loses_failed_jobs {
+            let queue = &message.queue;
+            return Err(JobError::Invalid(format!(
+                "the queue {queue:?} has no dead-letter target, so it would delete a failed job; \
+                 run `tanda queue update {queue} --dead-letter-queue true`, or set expect-drops"
+            )));
+        }
         let mut options = message.headers.keys().filter_map(|it| self.option(it));
         let setting = match options.find(|(name, _)| name.is_none()) {
             Some((_, setting)) => setting,

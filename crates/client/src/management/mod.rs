@@ -347,7 +347,8 @@ impl Management {
     /// this at every start. The client logs the schedule's warnings.
     ///
     /// # Errors
-    /// `bad_request` for a wrong pattern or zone, `queue_not_found`, `too_many_schedules`.
+    /// `bad_request` for a wrong pattern or zone, `queue_not_found`, `too_many_schedules`, and
+    /// `schedule_taken` if the existing schedule has another tenant or job name.
     pub async fn set_schedule(
         &self,
         queue: &str,
@@ -366,15 +367,6 @@ impl Management {
             );
         }
         Ok(schedule)
-    }
-
-    pub(crate) async fn schedule(
-        &self,
-        queue: &str,
-        name: &str,
-    ) -> Result<Schedule, ManagementError> {
-        let path = self.path(queue, &format!("schedules/{}", segment("schedule", name)?))?;
-        self.http.call(Method::GET, &path, None).await
     }
 
     /// Deletes a schedule, but no message that it has stored.

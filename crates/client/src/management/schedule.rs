@@ -30,6 +30,12 @@ pub struct ScheduleSpec {
     pub paused: bool,
     /// What the schedule stores.
     pub message: ScheduledMessage,
+    /// See [`Self::replace`].
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub replace: bool,
+    /// See [`Self::former_jobs`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_jobs: Vec<String>,
 }
 
 /// The message of a schedule.
@@ -101,6 +107,18 @@ impl ScheduleSpec {
     /// Creates the schedule paused. An existing schedule keeps its state.
     pub const fn paused(mut self) -> Self {
         self.paused = true;
+        self
+    }
+
+    /// Replaces a schedule of the same name even if it has another tenant or job name.
+    pub const fn replace(mut self) -> Self {
+        self.replace = true;
+        self
+    }
+
+    /// Sets the job names that count as the same job in an existing schedule.
+    pub fn former_jobs(mut self, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.former_jobs = names.into_iter().map(Into::into).collect();
         self
     }
 

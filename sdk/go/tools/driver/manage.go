@@ -115,7 +115,7 @@ func scheduleSpec(a object) manage.ScheduleSpec {
 	m := a.object("message")
 	return manage.ScheduleSpec{
 		Cron: a.string("cron"), TimeZone: a.string("time_zone"), Every: a.ms("every_ms"), Spread: a.ms("spread_ms"),
-		CatchUp: a.ms("catch_up_ms"), IDHeader: a.string("id_header"), Paused: a.bool("paused"),
+		CatchUp: a.ms("catch_up_ms"), IDHeader: a.string("id_header"), Paused: a.bool("paused"), Replace: a.bool("replace"),
 		Message: manage.ScheduledMessage{
 			Payload: m.bytes("payload"), FairnessKey: m.string("fairness_key"), Headers: m.object("headers"),
 			ContentType: m.string("content_type"), TTL: m.ms("ttl_ms"), Weight: m.uint32("weight"), Priority: uint8(m.int("priority")),

@@ -3,22 +3,17 @@ import type { FilaClient } from "../fila/client.js";
 import type { Sent } from "../fila/model.js";
 import type { Runnable } from "../fila/run.js";
 import type { Management } from "../management/client.js";
-import type { ScheduleSpec } from "../management/model.js";
 import type { Batch } from "./batch.js";
 import type { Dispatcher } from "./dispatcher.js";
 import type { Reference } from "./keys.js";
 import type { CancelJobOptions, JobMessage, JobStatus, JobWorkerOptions } from "./model.js";
+import type { Change, ScheduledJob } from "./schedules.js";
 
 export interface StoredJob {
   id: string;
   tenant: string;
   payload: Body;
   error?: string;
-}
-
-export interface ScheduledJob {
-  fairnessKey?: string;
-  headers: Record<string, unknown>;
 }
 
 export interface ExistingSchedule {
@@ -38,12 +33,10 @@ export interface Backend {
   client(): Promise<FilaClient>;
   send(message: JobMessage, signal?: AbortSignal): Promise<Sent>;
   sendBatch(batch: Batch): Promise<void>;
-  /** Returns the job of a schedule, or `undefined` if there is no such schedule. */
-  scheduledJob(queue: string, name: string): Promise<ScheduledJob | undefined>;
-  schedule(name: string, message: JobMessage, times: ScheduleSpec): Promise<void>;
+  schedule(change: Change): Promise<void>;
   /** Returns the schedules of all queues that the login may read, which must include `needed`. */
   existingSchedules(needed: readonly string[]): Promise<ExistingSchedule[]>;
-  /** Rejects if the message's queue would ignore one of its options. */
+  /** Rejects if the settings of the message's queue do not suit it. */
   checkOptions(message: JobMessage): Promise<void>;
   /** Accepts that the schedule is already gone. */
   deleteSchedule(queue: string, name: string): Promise<void>;

@@ -10,17 +10,16 @@ import { UpgradeDroppedError } from "../fila/upgrade.js";
 import type { Route, Worker } from "../fila/worker.js";
 import { Management } from "../management/client.js";
 import { isRefusal, isUnavailable, ManagementError } from "../management/errors.js";
-import { type ScheduleResponse, toSchedule } from "../management/fields.js";
 import { segment } from "../management/http.js";
 import { closeIfComplete, countStored, toJobs } from "../management/job-batches.js";
-import type { ScheduleSpec } from "../management/model.js";
-import type { Backend, ExistingSchedule, ScheduledJob } from "./backend.js";
+import type { Backend, ExistingSchedule } from "./backend.js";
 import type { Batch } from "./batch.js";
 import type { Dispatcher } from "./dispatcher.js";
 import { Endpoint } from "./endpoint.js";
 import { Lookup } from "./lookup.js";
 import type { JobMessage, JobsOptions, JobWorkerOptions } from "./model.js";
 import { Queues } from "./queues.js";
+import type { Change } from "./schedules.js";
 import { SendDeadline } from "./send-deadline.js";
 import { WorkerGroup } from "./worker-group.js";
 
@@ -113,21 +112,16 @@ export class Broker implements Backend {
     await closeIfComplete(stored, () => management.jobBatch(queue, name, owner), close);
   }
 
-  async scheduledJob(queue: string, name: string): Promise<ScheduledJob | undefined> {
-    const path = `${this.#endpoint.queuePath(queue)}/schedules/${nameSegment(name)}`;
-    try {
-      return toSchedule(await this.#endpoint.request<ScheduleResponse>("GET", path)).message;
-    } catch (error) {
-      if (isRefusal(error, "schedule_not_found", "queue_not_found")) return undefined;
-      throw error;
-    }
-  }
-
-  async schedule(name: string, job: JobMessage, times: ScheduleSpec): Promise<void> {
+  async schedule({ name, message: job, times, jobNames }: Change): Promise<void> {
     await this.#queues.creating(job.queue, async () => {
       const { payload, headers, fairnessKey } = await this.#queues.adapt(job);
-      const message = { payload, headers, fairnessKey };
-      await this.management.setSchedule(job.queue, name, { ...times, message });
+      const spec = { ...times, message: { payload, headers, fairnessKey } };
+      await this.management.setSchedule(job.queue, name, spec).catch((error) => {
+        if (!isRefusal(error, "schedule_taken") || jobNames.length === 1) throw error;
+        // A node that checks no owners would refuse the former names.
+        const formerJobs = jobNames.slice(1);
+        return this.management.setSchedule(job.queue, name, { ...spec, formerJobs });
+      });
     });
   }
 

@@ -18,7 +18,7 @@ import { parseHandle } from "./keys.js";
 import type * as model from "./model.js";
 import { pollUntilFinal } from "./polling.js";
 import { ScheduleList } from "./schedule-list.js";
-import { type Change, Schedules } from "./schedules.js";
+import type { Change } from "./schedules.js";
 import { Sender } from "./sender.js";
 import { JobWorker } from "./worker.js";
 
@@ -52,7 +52,6 @@ export class Jobs {
   readonly #backend: Backend;
   readonly #middleware: readonly model.Middleware[];
   readonly #sender: Sender;
-  readonly #schedules: Schedules;
   readonly #log: Log;
   readonly #unknownOptions: UnknownOptions;
   readonly #workers = new Set<JobWorker>();
@@ -73,7 +72,6 @@ export class Jobs {
     this.#middleware = [...(options.middleware ?? [])];
     this.#backend = backend ?? new Broker(options, this.#log);
     this.#sender = new Sender(this.#backend, this.#middleware);
-    this.#schedules = new Schedules(this.#backend, this.#log);
   }
 
   /** The management client, with the same hosts and login. */
@@ -143,7 +141,7 @@ export class Jobs {
 
   /**
    * Creates or changes the schedule `name`. An application can call this at every start. A queue's
-   * schedules share their names, and the call fails if another tenant has this one.
+   * schedules share their names, and the call fails if another tenant or job has this one.
    */
   schedule<Input>(
     job: JobDefinition<Input, unknown>,
@@ -152,7 +150,7 @@ export class Jobs {
     options: model.ScheduleOptions,
   ): Promise<void> {
     return this.#sending(async () =>
-      this.#schedules.set(await this.#toChange({ definition: job, name, args, options })),
+      this.#backend.schedule(await this.#toChange({ definition: job, name, args, options })),
     );
   }
 
@@ -161,8 +159,8 @@ export class Jobs {
    *
    * The call deletes the schedules that an earlier call with this `application` has set and the
    * list lacks, and returns their names. It adopts a schedule of no application that has the same
-   * name, job and tenant. Any other schedule with a listed name fails the call before it changes
-   * anything. Repeating the call neither skips nor repeats an occurrence.
+   * name and job, and no other tenant. Any other schedule with a listed name fails the call before
+   * it changes anything. Repeating the call neither skips nor repeats an occurrence.
    */
   setSchedules(application: string, schedules: Iterable<model.ScheduleEntry>): Promise<string[]> {
     return this.#sending(async () => {

@@ -56,6 +56,7 @@ export type JobSettings = Record<Exclude<Feature, "has_idempotency_keys">, strin
   has_idempotency_keys: boolean;
   lookup_needs_fairness_key: boolean;
   dead_letter_queue: string | null;
+  loses_failed_jobs?: boolean;
 };
 
 /** Creates missing queues, and caches their settings. */
@@ -111,11 +112,17 @@ export class Queues {
     });
   }
 
-  /** Returns the settings, unless the queue would ignore one of `features`. */
+  /** Returns the settings, unless the queue would delete a failed job or ignore a feature. */
   async require(queue: string, features: Feature[]): Promise<JobSettings> {
     const cached = this.#fresh(queue)?.settings;
-    if (cached && features.every((it) => cached[it])) return cached;
+    if (cached && suits(cached, features)) return cached;
     const settings = await this.read(queue);
+    if (settings.loses_failed_jobs) {
+      throw new TandaError(
+        `the queue "${queue}" has no dead-letter target, so it would delete a failed job; ` +
+          `run \`tanda queue update ${queue} --dead-letter-queue true\`, or set expect-drops`,
+      );
+    }
     const missing = features.find((it) => !settings[it]);
     if (!missing) return settings;
     const [option, setting] = FEATURES[missing];
@@ -132,10 +139,8 @@ export class Queues {
 
   /** Like `adapt`, if the cached settings suffice. It does not wait for their refresh. */
   adaptFromCache(message: JobMessage): JobMessage | undefined {
-    const features = featuresOf(message);
-    if (features.length === 0) return message;
     const settings = this.#cache.has(message.queue) ? this.peek(message.queue) : undefined;
-    if (!settings || !features.every((it) => settings[it])) return undefined;
+    if (!settings || !suits(settings, featuresOf(message))) return undefined;
     return withHeadersOf(settings, message);
   }
 
@@ -157,6 +162,10 @@ export class Queues {
       throw new ManagementError(403, "forbidden", `${problem}; create it, or add that grant`);
     }
   }
+}
+
+function suits(settings: JobSettings, features: Feature[]): boolean {
+  return !settings.loses_failed_jobs && features.every((it) => settings[it]);
 }
 
 function featuresOf({ headers, idempotencyKey }: JobMessage): Feature[] {

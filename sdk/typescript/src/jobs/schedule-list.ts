@@ -1,10 +1,6 @@
 import { TandaError } from "../core/errors.js";
-import { JOB_HEADER } from "../fila/message.js";
 import type { Backend, ExistingSchedule } from "./backend.js";
-import { type Change, tenantOfSchedule } from "./schedules.js";
-import { describeTenant } from "./scope.js";
-
-const APPLICATION_HEADER = "tanda-application";
+import { APPLICATION_HEADER, type Change, conflictOf } from "./schedules.js";
 
 /** The schedules that an application declares. Their messages name the application. */
 export class ScheduleList {
@@ -32,7 +28,7 @@ export class ScheduleList {
     const existing = await backend.existingSchedules(changes.map((it) => it.message.queue));
     const obsolete = existing.filter((it) => this.#isObsolete(it));
     for (const { message } of changes) await backend.checkOptions(message);
-    for (const { name, message, times } of changes) await backend.schedule(name, message, times);
+    for (const change of changes) await backend.schedule(change);
     for (const { queue, name } of obsolete) await backend.deleteSchedule(queue, name);
     return obsolete.map((it) => it.name).sort();
   }
@@ -40,24 +36,17 @@ export class ScheduleList {
   /** Throws if the list would replace a schedule that the application may not adopt. */
   #isObsolete(old: ExistingSchedule): boolean {
     const change = this.#changes.get(old.name);
-    const isOwn = old.message.headers[APPLICATION_HEADER] === this.#application;
+    const application = old.message.headers[APPLICATION_HEADER];
+    const isOwn = application === this.#application;
     if (change?.message.queue !== old.queue) return isOwn;
-    const conflict = !isOwn && conflictOf(old, change);
+    if (isOwn) return false;
+    const conflict = application
+      ? `belongs to the application "${application}"`
+      : conflictOf(old.message, change);
     if (!conflict) return false;
     throw new TandaError(
       `the schedule "${old.name}" of the queue "${old.queue}" ${conflict}; ` +
         "use another name, or delete that schedule. No schedule was changed",
     );
   }
-}
-
-function conflictOf({ message: old }: ExistingSchedule, { message, jobNames }: Change) {
-  const { [APPLICATION_HEADER]: application, [JOB_HEADER]: job } = old.headers;
-  if (application) return `belongs to the application "${application}"`;
-  if (!jobNames.some((it) => it === job)) {
-    const sent = job ? `the job "${job}"` : "a message without a job name";
-    return `sends ${sent}, but the list has the job "${jobNames[0]}"`;
-  }
-  const [owner, caller] = [old, message].map((it) => describeTenant(tenantOfSchedule(it)));
-  return owner === caller ? undefined : `has ${owner}, but the list has ${caller}`;
 }

@@ -220,12 +220,13 @@ export class Management {
   /**
    * Creates or changes a schedule, which stores a message in the queue at set times. An unchanged
    * one keeps its state, so an application can call this at every start. The call fails with
+   * `schedule_taken` if the existing schedule has another tenant or job name, and with
    * `too_many_schedules` at the queue's limit.
    */
   async setSchedule(
     queue: string,
     name: Key,
-    { signal, ...spec }: model.ScheduleSpec & Abortable,
+    { signal, ...spec }: model.ScheduleSpec & model.ScheduleReplacement & Abortable,
   ): Promise<model.Schedule> {
     const path = this.#schedulePath(queue, name);
     const body = toScheduleRequest(spec);

@@ -259,6 +259,14 @@ export interface ScheduleSpec {
   message?: ScheduledMessageInput;
 }
 
+/** Which schedule of the same name `setSchedule` may replace. */
+export interface ScheduleReplacement {
+  /** Replaces it even if it has another tenant or job name. */
+  replace?: boolean;
+  /** The job names that count as the same job. */
+  formerJobs?: readonly string[];
+}
+
 /** The message that a schedule stores. */
 export interface ScheduledMessage {
   payload: Uint8Array;

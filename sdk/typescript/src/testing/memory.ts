@@ -3,10 +3,11 @@ import { TandaError } from "../core/errors.js";
 import { JOB_HEADER } from "../fila/message.js";
 import type { Sent } from "../fila/model.js";
 import type { Runnable } from "../fila/run.js";
-import type { Backend, ExistingSchedule, ScheduledJob } from "../jobs/backend.js";
+import type { Backend, ExistingSchedule } from "../jobs/backend.js";
 import type { Batch } from "../jobs/batch.js";
 import type { Dispatcher } from "../jobs/dispatcher.js";
 import type { JobMessage, JobStatus } from "../jobs/model.js";
+import { APPLICATION_HEADER, type Change, conflictOf } from "../jobs/schedules.js";
 import { Management } from "../management/client.js";
 import { ManagementError } from "../management/errors.js";
 import type { ScheduleSpec } from "../management/model.js";
@@ -67,12 +68,16 @@ export class Memory implements Backend {
     if (final) await this.send(final);
   }
 
-  async scheduledJob(queue: string, name: string): Promise<ScheduledJob | undefined> {
-    const job = this.schedules.get(name)?.job;
-    return job?.queue === queue ? job : undefined;
-  }
-
-  async schedule(name: string, job: JobMessage, times: ScheduleSpec): Promise<void> {
+  async schedule(change: Change): Promise<void> {
+    const { name, message: job, times } = change;
+    const old = this.schedules.get(name)?.job;
+    const application = job.headers[APPLICATION_HEADER];
+    const isSameList = application && application === old?.headers[APPLICATION_HEADER];
+    const conflict = old?.queue === job.queue && !isSameList && conflictOf(old, change);
+    if (conflict) {
+      const problem = `the schedule "${name}" ${conflict}; use another name`;
+      throw new ManagementError(409, "schedule_taken", problem);
+    }
     this.schedules.set(name, { ...times, job });
   }
 

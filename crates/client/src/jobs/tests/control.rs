@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::{RENDER, SPLIT, page};
-use crate::jobs::{JobError, JobState, Jobs, ScheduleEntry};
+use super::{Page, RENDER, SPLIT, page};
+use crate::jobs::{Definition, JobError, JobState, Jobs, ScheduleEntry};
 use crate::management::ScheduleSpec;
 
 #[tokio::test(start_paused = true)]
@@ -64,4 +64,19 @@ fn a_worker_refuses_a_timeout_of_zero() {
     let worker = worker.handle(SPLIT.timeout(Duration::ZERO), |_| async { Ok(()) });
     let error = worker.dispatchers().map(drop).unwrap_err().to_string();
     assert!(error.contains("\"split\" has a timeout of 0"), "{error}");
+}
+
+#[tokio::test]
+async fn the_fake_keeps_the_schedule_of_another_tenant_or_job() {
+    const OTHER: Definition<Page> = Definition::new("other");
+    let fake = Jobs::builder().fake();
+    let set = |job| fake.jobs().schedule("a", ScheduleSpec::cron("@daily"), job);
+    let split = || SPLIT.job(&page(1));
+    set(split()).await.unwrap();
+    set(split().tenant("acme")).await.unwrap();
+    let other = OTHER.job(&page(1)).tenant("acme");
+    for job in [split(), split().tenant("globex"), other] {
+        assert!(set(job).await.unwrap_err().has_code("schedule_taken"));
+    }
+    assert_eq!(fake.schedules()["a"].fairness_key, "acme");
 }

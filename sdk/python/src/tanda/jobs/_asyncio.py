@@ -146,7 +146,7 @@ class AsyncDefinition[**P](BaseDefinition[P]):
     async def schedule(self, name: Key, when: When, /, *args: P.args, **kwargs: P.kwargs) -> None:
         """See `Definition.schedule`."""
         jobs, entry = self._jobs, self.schedule_entry(name, when, *args, **kwargs)
-        await jobs._sender.in_thread(jobs._control.schedule, entry, self._spec)
+        await jobs._sender.in_thread(jobs._control.schedule, entry)
 
     async def waiting(self, limit: int = 100) -> list[StoredJob]:
         """See `Definition.waiting`."""

@@ -130,8 +130,8 @@ class Jobs(Registry):
 
         The call deletes the schedules that an earlier call with this `application` has set and
         the list lacks, and returns their names. It adopts a schedule of no application that has
-        the same name, job and tenant. Any other schedule with a listed name fails the call before
-        it changes anything. Repeating the call neither skips nor repeats an occurrence.
+        the same name and job, and no other tenant. Any other schedule with a listed name fails the
+        call before it changes anything. Repeating it neither skips nor repeats an occurrence.
         """
         return self._control.set_schedules(ScheduleList(application, schedules))
 
@@ -197,9 +197,9 @@ class Definition[**P](BaseDefinition[P]):
         """Create or change the queue's schedule `name`, which sends this job at set times.
 
         `when` is a cron pattern in UTC, or an interval. `Cron` and `Every` have further options.
-        The call fails if the schedule belongs to another tenant.
+        The call fails if the schedule belongs to another tenant or job.
         """
-        self._jobs._control.schedule(self.schedule_entry(name, when, *args, **kwargs), self._spec)
+        self._jobs._control.schedule(self.schedule_entry(name, when, *args, **kwargs))
 
     def waiting(self, limit: int = 100) -> list[StoredJob]:
         """Return jobs that wait for a run. The option `tenant` selects those of one tenant."""

@@ -4,6 +4,7 @@ import builtins
 from base64 import b64decode
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import islice
 from time import monotonic
 from typing import Any, Literal
@@ -12,14 +13,10 @@ from uuid import UUID
 
 from .._arguments import Key, require_count, to_key
 from .._errors import ManagementError, TandaError
-from .._log import Log
 from ..fila import Message
 from ..management import Management
-from ..management._schedules import decode_schedule
 from ._format import APPLICATION_HEADER, NAME_HEADER, Handle
-from ._outgoing import tenant_of
 from ._queues import Queues, QueueSettings, is_missing_queue
-from ._replacement import check_replacement
 from ._schedules import Cron, Every, Existing, ScheduleEntry, ScheduleList
 from ._spec import Spec
 
@@ -61,10 +58,8 @@ class Control:
     def __init__(self, management: Management, queues: Queues) -> None:
         self._management = management
         self._queues = queues
-        self._log = Log()
 
-    def schedule(self, entry: ScheduleEntry, spec: Spec) -> None:
-        self._check_schedule(entry.name, spec, tenant_of(entry.message))
+    def schedule(self, entry: ScheduleEntry) -> None:
         self._put(entry, self._queues.adapt(entry.message))
 
     def set_schedules(self, declared: ScheduleList) -> builtins.list[str]:
@@ -132,7 +127,8 @@ class Control:
             when = Cron(when) if isinstance(when, str) else Every(when)
 
         def put(message: Message) -> None:
-            self._management.set_schedule(
+            request = partial(
+                self._management.set_schedule,
                 message.queue,
                 entry.name,
                 cron=when.pattern if isinstance(when, Cron) else None,
@@ -144,6 +140,13 @@ class Control:
                 fairness_key=message.fairness_key,
                 headers=message.headers,
             )
+            try:
+                request()
+            except ManagementError as error:
+                if error.code != "schedule_taken" or not entry.former_names:
+                    raise
+                # A node that checks no owners would refuse the former names.
+                request(former_jobs=entry.former_names)
 
         try:
             put(adapted)
@@ -164,25 +167,6 @@ class Control:
             for it in found:
                 application, job = map(it.message.headers.get, (APPLICATION_HEADER, NAME_HEADER))
                 yield Existing(queue, it.name, application, job, it.message.fairness_key)
-
-    def _check_schedule(self, name: str, spec: Spec, tenant: str) -> None:
-        path = self._management._schedule_path(spec.queue, name)
-        try:
-            old = self._management._http.fetch("GET", path, decode_schedule).message
-        except ManagementError as error:
-            if error.status == 403:
-                text = (
-                    "this login may not read the schedule %s, so the call could replace another "
-                    "tenant's; add the grant to consume from the queue %s"
-                )
-                self._log.warning(text, repr(name), repr(spec.queue))
-            elif error.status != 404:
-                raise
-            return
-        old_name = old.headers.get(NAME_HEADER)
-        check_replacement(
-            name, spec, tenant, old_name=old_name, old_tenant=old.fairness_key, log=self._log
-        )
 
     def _peek(self, queue: str, filters: dict[str, str]) -> Iterator[Any]:
         query = filters | {"limit": _PAGE_SIZE, "payload_bytes": _PAYLOAD_BYTES}

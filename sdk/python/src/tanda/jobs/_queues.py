@@ -61,6 +61,7 @@ class QueueSettings:
     has_idempotency_keys: bool
     lookup_needs_fairness_key: bool
     dead_letter_queue: str | None
+    loses_failed_jobs: bool
 
 
 class _Cached(NamedTuple):
@@ -79,12 +80,10 @@ class Queues:
 
     def adapt_cached(self, message: Message) -> Message | None:
         """Like `adapt`, but return None instead of waiting for a request."""
-        is_plain = _HEADERS.keys().isdisjoint(message.headers or ())
-        if is_plain and message.idempotency_key is None:
-            return message
-        if (settings := self.cached(message.queue)) is None:
+        if (settings := self.cached(message.queue)) is None or settings.loses_failed_jobs:
             return None
-        if is_plain and settings.has_idempotency_keys:
+        is_plain = _HEADERS.keys().isdisjoint(message.headers or ())
+        if is_plain and (message.idempotency_key is None or settings.has_idempotency_keys):
             return message
         return None if _lack(message, settings) else _renamed(message, settings)
 
@@ -97,11 +96,17 @@ class Queues:
         return cached.settings
 
     def adapt(self, message: Message, wait: Wait | None = None) -> Message:
-        """Give a message the headers that its queue reads, or refuse an option that it ignores."""
+        """Give a message the headers that its queue reads, or refuse an unsuitable queue."""
         if adapted := self.adapt_cached(message):
             return adapted
         self._note(message)
         settings = self.ensure(message.queue, monotonic(), wait)
+        if settings.loses_failed_jobs:
+            raise InvalidArgumentError(
+                f"the queue {message.queue!r} has no dead-letter target, so it would delete a "
+                f"failed job; run `tanda queue update {message.queue} --dead-letter-queue true`, "
+                "or set expect-drops"
+            )
         if lack := _lack(message, settings):
             raise InvalidArgumentError(f"the queue {message.queue!r} would ignore {lack}")
         return _renamed(message, settings)

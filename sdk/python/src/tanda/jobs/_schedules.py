@@ -89,7 +89,7 @@ class ScheduleList:
             if entry is None or entry.message.queue != old.queue:
                 if is_own:
                     found.append(old)
-            elif not is_own and (conflict := _conflict(old, entry)):
+            elif not is_own and (conflict := _list_conflict(old, entry)):
                 raise InvalidArgumentError(
                     f"the schedule {old.name!r} of the queue {old.queue!r} {conflict}; use another "
                     "name, or delete that schedule. No schedule was changed"
@@ -97,20 +97,25 @@ class ScheduleList:
         return sorted(found, key=lambda it: it.name)
 
 
-def describe_tenant(tenant: str) -> str:
+def conflict_of(old: Existing, entry: ScheduleEntry) -> str | None:
+    """Say why the entry may not replace a schedule."""
+    job, tenant = (entry.message.headers or {}).get(NAME_HEADER), tenant_of(entry.message)
+    if old.job != job and old.job not in entry.former_names:
+        return f"has {_describe_job(old.job)} instead of {_describe_job(job)}"
+    if old.tenant not in ("", tenant):
+        return f"has {_describe_tenant(old.tenant)} instead of {_describe_tenant(tenant)}"
+    return None
+
+
+def _list_conflict(old: Existing, entry: ScheduleEntry) -> str | None:
+    if old.application:
+        return f"belongs to the application {old.application!r}"
+    return conflict_of(old, entry)
+
+
+def _describe_tenant(tenant: str) -> str:
     return f"the tenant {tenant!r}" if tenant else "no tenant"
 
 
-def describe_job(name: str | None) -> str:
+def _describe_job(name: str | None) -> str:
     return f"the job {name!r}" if name else "a message without a job name"
-
-
-def _conflict(old: Existing, entry: ScheduleEntry) -> str | None:
-    job, tenant = (entry.message.headers or {}).get(NAME_HEADER), tenant_of(entry.message)
-    if old.application:
-        return f"belongs to the application {old.application!r}"
-    if old.job != job and old.job not in entry.former_names:
-        return f"sends {describe_job(old.job)}, but the list has {describe_job(job)}"
-    if old.tenant != tenant:
-        return f"has {describe_tenant(old.tenant)}, but the list has {describe_tenant(tenant)}"
-    return None

@@ -121,6 +121,8 @@ class AsyncSender(_BaseSender):
         self._connecting: dict[
             asyncio.AbstractEventLoop, asyncio.Task[AsyncClient | TandaError]
         ] = {}
+        self._adapting: dict[tuple[asyncio.AbstractEventLoop, str], asyncio.Event] = {}
+        """For each queue, the end of the latest send's wait for settings."""
 
     async def client(self) -> AsyncClient:
         if client := self._live():
@@ -141,7 +143,7 @@ class AsyncSender(_BaseSender):
         queues, wait = self._queues, self._wait()
         # A refresh in the background may need this loop for its token.
         self._management._loop = asyncio.get_running_loop()
-        adapted = queues.adapt_cached(message) or await self._request(wait, queues.adapt, message)
+        adapted = await self._adapt(message, wait)
         try:
             return await self._send(adapted, wait)
         except ServerError as error:
@@ -169,6 +171,23 @@ class AsyncSender(_BaseSender):
 
     def _wait(self) -> Wait:
         return Wait(self._limit, has_connected=bool(self._clients))
+
+    async def _adapt(self, message: Message, wait: Wait) -> Message:
+        """Return in the order of the calls for the queue, which threads would not keep."""
+        key = asyncio.get_running_loop(), message.queue
+        earlier, adapted = self._adapting.get(key), self._queues.adapt_cached(message)
+        if adapted and not earlier:
+            return adapted
+        self._adapting[key] = done = asyncio.Event()
+        try:
+            adapted = adapted or await self._request(wait, self._queues.adapt, message)
+            if earlier:
+                await earlier.wait()
+            return adapted
+        finally:
+            done.set()
+            if self._adapting.get(key) is done:
+                del self._adapting[key]
 
     async def _request[T](self, wait: Wait, step: Callable[[Any, Wait], T], subject: object) -> T:
         run = partial(self.in_thread, step, subject, wait)

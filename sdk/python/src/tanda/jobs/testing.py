@@ -16,8 +16,7 @@ from typing import Any, NoReturn, Self
 from uuid import UUID, uuid4
 
 from .._arguments import Duration, Key
-from .._errors import TandaError
-from .._log import Log
+from .._errors import ManagementError, TandaError
 from ..fila import Message, Receipt
 from ..fila._handler import run_async, run_blocking
 from ..fila.testing import AsyncFakeDelivery, FakeDelivery
@@ -28,8 +27,7 @@ from ._blocking import Jobs
 from ._control import JobState, StoredJob
 from ._dispatcher import Dispatcher
 from ._format import APPLICATION_HEADER, NAME_HEADER, Handle
-from ._replacement import check_replacement
-from ._schedules import Existing, ScheduleEntry, ScheduleList
+from ._schedules import Existing, ScheduleEntry, ScheduleList, conflict_of
 from ._spec import Spec
 
 __all__ = ["AsyncFakeJobs", "FakeJobs", "RecordedJob"]
@@ -61,7 +59,6 @@ class _Broker:
         self._specs = specs
         self._forgotten: set[UUID] = set()
         """The jobs whose idempotency keys are free again."""
-        self._log = Log()
 
     def spec(self, message: Message) -> Spec:
         name = (message.headers or {}).get(NAME_HEADER, "")
@@ -82,12 +79,16 @@ class _Broker:
         count = len(batch.messages)
         return JobBatch(batch.name, batch.tenant, "closed", count, count, 0, 0, 0, 0, None, True)
 
-    def schedule(self, entry: ScheduleEntry, spec: Spec) -> None:
+    def schedule(self, entry: ScheduleEntry) -> None:
         name, job = entry.name, self._record(entry.message)
-        if (old := self.schedules.get(name)) and old.message.queue == spec.queue:
-            check_replacement(
-                name, spec, job.tenant, old_name=old.name, old_tenant=old.tenant, log=self._log
-            )
+        old = self.schedules.get(name)
+        if (
+            old
+            and old.message.queue == job.message.queue
+            and (conflict := conflict_of(_existing(name, old), entry))
+        ):
+            text = f"the schedule {name!r} {conflict}; use another name"
+            raise ManagementError(text, 409, "schedule_taken")
         self.schedules[name] = job
 
     def set_schedules(self, declared: ScheduleList) -> builtins.list[str]:

@@ -274,11 +274,14 @@ class Management:
         ttl: Duration | None = None,
         weight: int | None = None,
         priority: int | None = None,
+        replace: bool = False,
+        former_jobs: Sequence[str] = (),
     ) -> Schedule:
         """Create or change a schedule, which stores a message in the queue at set times.
 
         An unchanged schedule keeps its state, so an application can call this at every start. The
-        call fails with the code `too_many_schedules` at the queue's limit.
+        call fails with the code `schedule_taken` if the existing schedule has another tenant or job
+        name, and with `too_many_schedules` at the queue's limit.
 
         Args:
             cron: Five fields such as `0 9 * * mon-fri`, or a name such as `@daily`.
@@ -289,6 +292,8 @@ class Management:
             id_header: A header that gets a new UUID in each message.
             paused: Creates the schedule paused. An existing schedule keeps its state.
             json: Instead of `payload`, a value to encode as JSON.
+            replace: Replaces the schedule even if it has another tenant or job name.
+            former_jobs: The job names that count as the same job in an existing schedule.
         """
         message = encode_payload(payload, json) | _in_millis(ttl=ttl)
         message |= _given(
@@ -300,6 +305,7 @@ class Management:
         )
         body = _given(cron=cron, time_zone=zone_name(time_zone), id_header=id_header, paused=paused)
         body |= _in_millis(every=every, spread=spread, catch_up=catch_up) | {"message": message}
+        body |= _given(replace=replace or None, former_jobs=list(former_jobs) or None)
 
         def decode(response: object) -> Schedule:
             schedule = decode_schedule(response)
