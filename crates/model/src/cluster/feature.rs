@@ -41,6 +41,8 @@ features! {
     LastAdministrator since 7,
     /// Parameters record which entries of `[[users]]` each node has applied.
     AppliedUsers since 7,
+    /// The request `SetOwnSchedule`.
+    OwnSchedules since 7,
 }
 
 impl Feature {
