@@ -70,14 +70,13 @@ def test_a_payload_has_the_arguments_by_name(shop, fake):
         shop.note.enqueue()
 
 
-def test_an_unknown_field_is_ignored_and_a_missing_one_is_permanent(shop, fake):
+def test_a_missing_argument_is_permanent(shop, fake):
     shop.note.enqueue(1)
-    for fields in ({"value": 2, "new": 3}, {}):
-        message = Message.json("default", fields, headers={"tanda-job": "shop.samples.note"})
-        task_backends["default"].jobs.send_message(message)
+    message = Message.json("default", {}, headers={"tanda-job": "shop.samples.note"})
+    task_backends["default"].jobs.send_message(message)
     with pytest.raises(PermanentError, match="'value'"):
         fake.drain()
-    assert notes(shop, 2) == [1, 2]
+    assert notes(shop, 1) == [1]
 
 
 def test_a_child_inherits_its_tenant(shop, fake):

@@ -13,6 +13,7 @@ from django.conf import settings
 from django.tasks import signals, task_backends
 from django.test import override_settings
 from django.utils import timezone
+from django.utils.safestring import mark_safe
 from django_project import notes
 
 from tanda.fila import Message, PermanentError
@@ -65,22 +66,45 @@ def test_a_job_without_the_header_runs_by_name(shop: SimpleNamespace, fake: Fake
     assert notes(shop, 2) == [[1, 2, [3], True, {"other": 4}]] * 2
 
 
-def test_a_worker_ignores_the_arguments_of_a_newer_task(
-    shop: SimpleNamespace, fake: FakeJobs
+@pytest.mark.parametrize(
+    ("fields", "header"),
+    [
+        ({"value": 1, "new": 0}, '{"args": ["value", "new"], "new": 0}'),
+        ({"value": 1, "new": [0]}, '{"args": ["value"], "rest": "new"}'),
+        ({"new": 0, "value": 2}, '{"args": []}'),
+        ({"new": 0, "value": 3}, '{"args": ["new", "value"]}'),
+        ({"new": 0}, '{"args": []}'),
+        ({"value": 1, "new": 0}, None),
+    ],
+)
+def test_a_task_with_an_unknown_argument_waits(
+    shop: SimpleNamespace,
+    fake: FakeJobs,
+    caplog: pytest.LogCaptureFixture,
+    fields: dict[str, object],
+    header: str | None,
 ) -> None:
-    def send(fields: dict[str, int], header: str) -> None:
-        headers = {"tanda-job": "shop.samples.note", "tanda-django": header}
-        task_backends["default"].jobs.send_message(Message.json("default", fields, headers=headers))
-
-    send({"value": 1, "new": 0}, '{"args": ["value", "new"], "new": 0}')
-    send({"new": 0, "value": 2}, '{"args": []}')
-    send({"new": 0, "value": 3}, '{"args": ["new", "value"]}')
-    send({"renamed": 4}, '{"args": ["renamed"]}')
+    shop.note.enqueue("known")
+    headers = {"tanda-job": "shop.samples.note"} | ({"tanda-django": header} if header else {})
+    task_backends["default"].jobs.send_message(Message.json("default", fields, headers=headers))
     fake.drain()
-    assert notes(shop, 4) == [1, 2, 3, 4]
-    send({"new": 0}, '{"args": []}')
-    with pytest.raises(PermanentError, match="'value'"):
-        fake.drain()
+    assert notes(shop, 1) == ["known"]
+    assert [it.state for it in fake.sent] == ["completed", "waiting"]
+    assert 'does not know the argument "new" of the job "shop.samples.note"' in caplog.text
+
+
+def test_a_positional_parameter_can_be_renamed(shop: SimpleNamespace, fake: FakeJobs) -> None:
+    shop.note.enqueue(1)
+    headers = {"tanda-job": "shop.samples.note", "tanda-django": '{"args": ["old"]}'}
+    task_backends["default"].jobs.send_message(Message.json("default", {"old": 2}, headers=headers))
+    fake.drain()
+    assert notes(shop, 2) == [1, 2]
+
+
+def test_a_key_that_would_become_a_string_is_refused(shop: SimpleNamespace, fake: FakeJobs) -> None:
+    shop.note.enqueue((mark_safe("text"), {"1": 2}))
+    with pytest.raises(TypeError, match="value: its int arrives as str"):
+        shop.note.enqueue({1: 2})
 
 
 @pytest.mark.parametrize(

@@ -4,11 +4,11 @@ import dataclasses
 import enum
 import operator
 import tempfile
+from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from functools import reduce
 from typing import Any, Literal, NamedTuple, NewType, NotRequired, TypeAliasType, TypedDict
-from unittest import mock
 from uuid import UUID
 
 from hypothesis import HealthCheck, configuration, given, settings
@@ -16,7 +16,6 @@ from hypothesis import strategies as st
 from test_job_arguments import Level, taking
 
 from tanda import InvalidArgumentError
-from tanda._log import Log
 
 # Hypothesis caches its tables even without a database, by default in the working directory.
 configuration.set_hypothesis_home_dir(f"{tempfile.gettempdir()}/tanda-hypothesis")
@@ -150,15 +149,12 @@ def outcomes(annotated: Type, sent: Type, data: st.DataObject) -> set[str]:
 
 def outcome(hint: object, value: object) -> str:
     signature = taking(hint)
-    with mock.patch.object(Log, "warning") as warning:
-        try:
-            payload = signature.encode({"value": value})
-        except InvalidArgumentError as error:
-            assert "the job 'take' cannot be sent: value" in str(error)
-            return "refused"
+    try:
+        payload = signature.encode({"value": value})
+    except InvalidArgumentError as error:
+        assert "the job 'take' cannot be sent: value" in str(error)
+        return "refused"
     arrived = signature.decode(payload)["value"]
-    if warning.called:
-        return "reported"
     return "equal" if typed(arrived) == typed(value) else "changed"
 
 
@@ -170,8 +166,16 @@ def test_a_value_of_an_unambiguous_type_arrives_equal(kind: Type, data: st.DataO
 
 @seeded
 @given(types(2, ambiguous=True), st.data())
-def test_no_value_of_its_type_changes_silently(kind: Type, data: st.DataObject) -> None:
+def test_no_value_of_its_type_changes(kind: Type, data: st.DataObject) -> None:
     assert "changed" not in outcomes(kind, kind, data)
+
+
+@seeded
+@given(types(2, ambiguous=False), st.data())
+def test_no_value_without_an_annotation_changes(kind: Type, data: st.DataObject) -> None:
+    value, signature = data.draw(kind.values), taking(Any)
+    with suppress(InvalidArgumentError):
+        assert signature.decode(signature.encode({"value": value})) == {"value": value}
 
 
 @seeded

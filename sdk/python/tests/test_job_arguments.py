@@ -1,4 +1,4 @@
-"""A handler gets the arguments that were sent, or the send is refused or reported."""
+"""A handler gets the arguments that were sent, or the send is refused."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import sys
 from collections.abc import Sequence
 from dataclasses import InitVar, dataclass, field
 from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
 from typing import Annotated, Any, Literal, NewType, NotRequired, ReadOnly, Required, TypedDict
 from uuid import UUID, uuid4
 
@@ -16,6 +17,7 @@ import pytest
 import typing_extensions
 
 from tanda import InvalidArgumentError
+from tanda.jobs._codec import UnknownField
 from tanda.jobs._signature import Signature
 
 ID = UUID(int=1)
@@ -104,11 +106,47 @@ class Patch(typing_extensions.TypedDict, total=False):
     weight: float
 
 
-def taking(hint: object) -> Signature:
+class Labels(TypedDict, extra_items=UUID):
+    name: str
+
+
+class MoreLabels(Labels):
+    size: int
+
+
+@dataclass
+class Box[T]:
+    item: T
+    next: Box[T] | None = None
+
+
+@dataclass
+class Boxes[T](Box[list[T]]):
+    label: T | None = None
+
+
+class Page[T](TypedDict):
+    items: list[T]
+
+
+@dataclass
+class Fee:
+    cents: float
+
+    def __post_init__(self) -> None:
+        self.cents += 100
+
+
+@dataclass
+class Upload:
+    data: bytes = field(init=False, default_factory=lambda: uuid4().bytes)
+
+
+def taking(hint: object, *former: str) -> Signature:
     def handler(job, value): ...
 
     handler.__annotations__ = {"value": hint}
-    return Signature("take", handler)
+    return Signature("take", handler, former)
 
 
 def arriving(hint: object, value: object) -> object:
@@ -140,6 +178,15 @@ def arriving(hint: object, value: object) -> object:
         (Json, {"a": [1, 1.0, None, {"b": "c"}]}),
         (Tree[UUID], [ID, [[ID]]]),
         (tuple[Tree[UUID], Tree[date]], ([ID], [date.min])),
+        (Labels, {"name": "a", "owner": ID}),
+        (MoreLabels, {"name": "a", "size": 1, "owner": ID}),
+        (frozendict[int, UUID], frozendict({1: ID})),
+        (tuple[Box[UUID], Box[date]], (Box(ID, Box(ID)), Box(date.min))),
+        (Boxes[UUID], Boxes([ID], label=ID)),
+        (Box, Box([1])),
+        (Page[UUID], {"items": [ID]}),
+        (timedelta | str, "PT90S"),
+        (Any, {"a": [1, 1.0, None, {"b": True}]}),
     ],
 )
 def test_a_value_arrives_unchanged(hint, value, caplog) -> None:
@@ -159,8 +206,7 @@ def test_a_value_arrives_unchanged(hint, value, caplog) -> None:
         (UUID | None, str(ID), ID),
         (Grant, {"user": 7}, Grant(7)),
         (dict[str, Any] | None, Grant(7), {"user": 7}),
-        (dict, {1: ID}, {"1": str(ID)}),
-        (Any, (ID, Grant(7)), [str(ID), {"user": 7}]),
+        (Any, [Level.LOW], [1]),
     ],
 )
 def test_a_value_is_converted_to_its_annotation(hint, value, expected, caplog) -> None:
@@ -170,8 +216,13 @@ def test_a_value_is_converted_to_its_annotation(hint, value, expected, caplog) -
 
 def test_arguments_without_annotations_are_sent() -> None:
     signature = Signature("take", lambda job, first, **rest: None)
-    payload = signature.encode({"first": ID, "second": (1,)})
-    assert signature.decode(payload) == {"first": str(ID), "second": [1]}
+    arguments = {"first": "a", "second": [1]}
+    assert signature.decode(signature.encode(arguments)) == arguments
+    for name in arguments:
+        with pytest.raises(InvalidArgumentError, match=f"{name}: its UUID arrives as str"):
+            signature.encode(arguments | {name: ID})
+    with pytest.raises(UnknownField, match="'job'"):
+        signature.decode(b'{"first": 1, "job": 2}')
     with pytest.raises(InvalidArgumentError, match="job: "):
         signature.encode({"first": 1, "job": 2})
 
@@ -237,16 +288,28 @@ def test_a_value_that_is_nested_too_deeply_is_refused() -> None:
         (float, 2**53 + 1),
         (timedelta, timedelta(days=10**6, microseconds=1)),
         (int | Level, Level.LOW),
+        (Refund, PartialRefund(9)),
+        (Fee, Fee(1)),
+        (Upload, Upload()),
+        (Labels, {"name": "a", 1: ID}),
+        (Box, Box(ID)),
+        (dict | frozendict, frozendict(a=1)),
+        *[
+            (hint, wrap(value))
+            for value in (ID, Decimal(1), date.min, timedelta(1), (1,), {1}, {1: 2}, Grant(7))
+            for hint, wrap in [
+                (Any, lambda it: it),
+                (object, lambda it: [{"secret": it}]),
+                (list, lambda it: [it]),
+                (dict[str, Any] | None, lambda it: {"secret": it}),
+            ]
+        ],
     ],
 )
-def test_a_value_that_changes_is_sent_with_one_warning(hint, value, caplog) -> None:
-    signature = taking(hint)
-    for _ in range(2):
-        signature.decode(signature.encode({"value": value}))
-    [record] = caplog.records
-    assert (record.name, record.levelname) == ("tanda", "WARNING")
-    assert "'take'" in record.message and "value" in record.message
-    assert "secret" not in record.message
+def test_a_value_that_would_change_is_refused(hint: object, value: object) -> None:
+    with pytest.raises(InvalidArgumentError, match="'take' cannot be sent: value") as raised:
+        taking(hint).encode({"value": value})
+    assert "secret" not in str(raised.value)
 
 
 def test_the_check_constructs_only_the_member_that_arrives_and_only_once() -> None:
@@ -281,18 +344,63 @@ def test_without_the_check_only_encoding_can_fail() -> None:
 @pytest.mark.parametrize(
     ("hint", "stored", "expected"),
     [
-        (Grant | Revoke, {"user": 7, "newer": 1}, Grant(7)),
-        (Refund | PartialRefund, {"order": 9, "cents": 5, "newer": 1}, PartialRefund(9, 5)),
+        (Grant | Revoke, {"user": 7}, Grant(7)),
+        (Refund | PartialRefund, {"order": 9, "cents": 5}, PartialRefund(9, 5)),
         (PartialRefund | None, {"order": 9}, PartialRefund(9)),
         (datetime | str, "2027-01-04T00:00:00.000Z", datetime(2027, 1, 4, tzinfo=UTC)),
         (datetime | None, "2027-01-04", datetime(2027, 1, 4)),
         (dict[UUID, int], {str(ID): 1}, {ID: 1}),
         (Literal[1], 1.0, 1),
+        (float, 12345678901234567000, 1.2345678901234567e19),
+        (Any, 2**70 + 1, 2**70 + 1),
+        (timedelta, 90, timedelta(seconds=90)),
+        (timedelta, "PT0S", timedelta()),
+        (timedelta, "PT90S", timedelta(seconds=90)),
+        (timedelta | None, "PT1M30.5S", timedelta(seconds=90.5)),
+        (timedelta, "-PT2562047H0.000001000S", -timedelta(hours=2562047, microseconds=1)),
     ],
 )
 def test_a_payload_of_another_version_or_language_is_decoded(hint, stored, expected) -> None:
-    payload = json.dumps({"value": stored, "newer": 1}).encode()
+    payload = json.dumps({"value": stored}).encode()
     assert repr(taking(hint).decode(payload)) == repr({"value": expected})
+
+
+@pytest.mark.parametrize(
+    ("hint", "stored"),
+    [
+        (float, 2**53 + 1),
+        *[(timedelta, it) for it in ("-PT0.000000001S", "PT", "P1M", "90", f"PT{10**20}H")],
+    ],
+)
+def test_a_worker_refuses_a_value_that_it_would_round(hint: object, stored: object) -> None:
+    with pytest.raises(ValueError, match="value: expected"):
+        taking(hint).decode(json.dumps({"value": stored}).encode())
+
+
+@pytest.mark.parametrize(
+    ("hint", "stored", "path"),
+    [
+        (int, {"value": 1, "new": 1}, "new"),
+        (Grant, {"value": {"user": 7, "new": 1}}, "value.new"),
+        (Grant | Revoke, {"value": {"user": 7, "new": 1}}, "value.new"),
+        (dict[str, list[Account]], {"value": {"key": [{"account": 1, "new": 1}]}}, "value.new"),
+        (Box[Grant], {"value": {"item": {"user": 7, "new": 1}}}, "value.item.new"),
+    ],
+)
+def test_an_unknown_field_is_named_unless_it_is_former(
+    hint: object, stored: object, path: str
+) -> None:
+    payload = json.dumps(stored).encode()
+    with pytest.raises(UnknownField) as raised:
+        taking(hint, "value", "other.new").decode(payload)
+    assert raised.value.path == path
+    assert "new" not in repr(taking(hint, path).decode(payload))
+
+
+@pytest.mark.parametrize("stored", [{"new": 1}, {"value": {"next": {"item": 1, "new": 1}}}])
+def test_an_unknown_field_takes_precedence_over_a_missing_one(stored: object) -> None:
+    with pytest.raises(UnknownField):
+        taking(Box[int]).decode(json.dumps(stored).encode())
 
 
 def test_nested_unions_do_not_take_exponential_time() -> None:

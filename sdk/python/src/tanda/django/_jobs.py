@@ -1,12 +1,11 @@
 """The client of one backend, whose workers leave the jobs of other backends alone."""
 
-import random
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from ..fila import Delivery
 from ..jobs import Jobs, Middleware
-from ..jobs._dispatcher import _UNKNOWN_DELAY, Dispatcher
+from ..jobs._dispatcher import Dispatcher, postponement
 from ..jobs._spec import Spec
 
 type OtherOwner = Callable[[str, Mapping[str, str]], str | None]
@@ -39,5 +38,4 @@ class _Dispatcher(Dispatcher):
         if (alias := self._other_owner(self.queue, delivery.headers)) is None:
             return super().handle(delivery)
         reason = f"the task belongs to the backend {alias!r}; give each backend its own QUEUES"
-        self._log.warning("postponing %s: %s", delivery, reason)
-        return delivery.postpone(random.uniform(*_UNKNOWN_DELAY), reason)
+        return delivery.postpone(*postponement(delivery, reason, self._log))

@@ -9,6 +9,7 @@ from django.tasks import Task
 
 from .._annotations import signature_of
 from ..fila import PermanentError
+from ..jobs._codec import UnknownField
 from ._header import TaskHeader
 
 
@@ -41,15 +42,14 @@ class Parameters:
         return {**fields, **call.kwargs}, TaskHeader(names, rest)
 
     def to_call(self, fields: Mapping[str, Any], header: TaskHeader | None) -> Call:
-        """Unknown fields are ignored, so that an older worker can run a newer job."""
+        """Raise UnknownField for an argument that only a newer task takes."""
         if header is None:
             call = self._by_name(fields)
             problem = _problem(self._inner, call)
         elif problem := _problem(self._outer, call := _as_enqueued(fields, header)):
-            known = {name: it for name, it in fields.items() if self._accepts(name, header)}
-            rest = header.rest if header.rest in known else None
-            call = _as_enqueued(known, TaskHeader([it for it in header.args if it in known], rest))
-            problem = _problem(self._outer, call)
+            for name in fields:
+                if not self._accepts(name, header):
+                    raise UnknownField(name)
         if problem:
             raise PermanentError(f"the arguments do not fit {self._path}: {problem}")
         return call
@@ -62,6 +62,8 @@ class Parameters:
     def _by_name(self, fields: Mapping[str, Any]) -> Call:
         rest = _names(self._inner, Parameter.VAR_KEYWORD)
         named = self._inner.parameters.keys() - rest
+        if not rest and (unknown := [it for it in fields if it not in named]):
+            raise UnknownField(unknown[0])
         bound = self._inner.bind_partial()
         bound.arguments.update({name: it for name, it in fields.items() if name in named})
         if rest:

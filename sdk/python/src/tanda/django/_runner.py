@@ -11,14 +11,24 @@ from django.tasks.base import TaskError
 from django.tasks.exceptions import InvalidTask
 from django.utils import timezone
 
+from .._log import Log
 from ..fila import PermanentError
 from ..jobs import Job
+from ..jobs._codec import UnknownField
+from ..jobs._dispatcher import postponement, unknown_argument
 from ._header import HEADER, TaskHeader
 from ._parameters import Parameters
 
+_log = Log()
+
 
 def run_task(sender: type, task: Task, parameters: Parameters, job: Job) -> None:
-    result = _started(task, parameters, job)
+    try:
+        result = _started(task, parameters, job)
+    except UnknownField as error:
+        reason = unknown_argument(job.delivery, error)
+        job.delivery.postpone(*postponement(job.delivery, reason, _log))
+        return
     signals.task_started.send(sender, task_result=result)
     context = [TaskContext(task_result=result)] if task.takes_context else []
     try:
@@ -44,6 +54,8 @@ def _started(task: Task, parameters: Parameters, job: Job) -> TaskResult:
         header = TaskHeader.parse(job.delivery.headers)
         call = parameters.to_call(job.args, header)
         task = _as_enqueued(task, header) if header else task
+    except UnknownField:
+        raise
     except (TypeError, ValueError, KeyError, InvalidTask) as error:
         text = f"the job's payload and its header {HEADER} describe no call of {task.module_path}"
         raise PermanentError(f"{text}: {error!r}") from None

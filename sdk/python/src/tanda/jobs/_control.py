@@ -51,7 +51,7 @@ class StoredJob:
     name: str
     tenant: str
     args: dict[str, Any] | None = field(repr=False)
-    """None if the arguments cannot be decoded, or exceed 1 MiB."""
+    """None if the arguments are unknown, cannot be decoded, or exceed 1 MiB."""
 
 
 class Control:

@@ -1,6 +1,7 @@
 """Runs each delivery of a queue with the handler of its name."""
 
 import inspect
+import json
 import random
 from collections.abc import Awaitable, Iterable, Sequence
 from functools import partial
@@ -10,6 +11,7 @@ from .._log import Log
 from ..fila import AsyncDelivery, Delivery, PermanentError
 from ..fila._handler import run_async, run_blocking
 from ..fila._plan import Plan
+from ._codec import UnknownField
 from ._format import NAME_HEADER
 from ._job import AsyncJob, Job, current_tenant
 from ._middleware import Middleware, nested, nested_async
@@ -44,8 +46,12 @@ class Dispatcher:
 
     def handle(self, delivery: Delivery) -> object:
         if (spec := self._specs.get(delivery.headers.get(NAME_HEADER, ""))) is None:
-            return delivery.postpone(*self._postponement(delivery))
-        job = self._begin(spec, delivery)
+            return delivery.postpone(*postponement(delivery, _unknown_name(delivery), self._log))
+        try:
+            job = self._begin(spec, delivery)
+        except UnknownField as error:
+            reason = unknown_argument(delivery, error)
+            return delivery.postpone(*postponement(delivery, reason, self._log))
         if not self._middleware:
             return spec.handler(job, **job.args)
         with nested(it.run(job) for it in self._middleware):
@@ -55,8 +61,12 @@ class Dispatcher:
     def handle_async(self, delivery: AsyncDelivery) -> Awaitable[object]:
         """Not a coroutine function, which saves a coroutine for each job."""
         if (spec := self._specs.get(delivery.headers.get(NAME_HEADER, ""))) is None:
-            return delivery.postpone(*self._postponement(delivery))
-        job = self._begin(spec, delivery)
+            return delivery.postpone(*postponement(delivery, _unknown_name(delivery), self._log))
+        try:
+            job = self._begin(spec, delivery)
+        except UnknownField as error:
+            reason = unknown_argument(delivery, error)
+            return delivery.postpone(*postponement(delivery, reason, self._log))
         return self._run_wrapped(spec, job) if self._middleware else _start(spec, job)
 
     async def _run_wrapped(self, spec: Spec, job: AsyncJob) -> None:
@@ -72,18 +82,31 @@ class Dispatcher:
             )
         try:
             args = spec.signature.decode(delivery.payload)
+        except UnknownField:
+            raise
         except ValueError as error:
             text = f"the arguments of {spec.name!r} cannot be decoded: {error}"
             raise PermanentError(text) from None
         current_tenant.set(delivery.fairness_key)
         return Job(spec.name, args, delivery.attempt >= min(attempts, self._ceiling), delivery)
 
-    def _postponement(self, delivery: Delivery | AsyncDelivery) -> tuple[float, str]:
-        """During a deployment, a newer worker may know the job."""
-        name = delivery.headers.get(NAME_HEADER)
-        reason = f"no handler for the job {name!r}" if name else f"no header {NAME_HEADER}"
-        self._log.warning("postponing %s: %s", delivery, reason)
-        return random.uniform(*_UNKNOWN_DELAY), reason
+
+def postponement(delivery: Delivery | AsyncDelivery, reason: str, log: Log) -> tuple[float, str]:
+    """During a deployment, a newer worker may know the job."""
+    log.warning("postponing %s: %s", delivery, reason)
+    return random.uniform(*_UNKNOWN_DELAY), reason
+
+
+def unknown_argument(delivery: Delivery | AsyncDelivery, error: UnknownField) -> str:
+    """The broker parses this text for `tanda status`."""
+    argument = json.dumps(error.path, ensure_ascii=False)
+    name = json.dumps(delivery.headers[NAME_HEADER], ensure_ascii=False)
+    return f"the worker does not know the argument {argument} of the job {name}"
+
+
+def _unknown_name(delivery: Delivery | AsyncDelivery) -> str:
+    name = delivery.headers.get(NAME_HEADER)
+    return f"no handler for the job {name!r}" if name else f"no header {NAME_HEADER}"
 
 
 def _start(spec: Spec, job: AsyncJob) -> Awaitable[object]:

@@ -2,13 +2,13 @@
 
 import inspect
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import cached_property
 from typing import Any
 
 from .._annotations import signature_of
 from .._errors import InvalidArgumentError
-from ._codec import Check, Codecs, Fields, Mismatch, encode
+from ._codec import Codecs, Fields, Memo, Mismatch, UnknownField, check_arguments, encode
 
 
 class UnfitArgumentError(InvalidArgumentError, TypeError):
@@ -16,7 +16,10 @@ class UnfitArgumentError(InvalidArgumentError, TypeError):
 
 
 class Signature:
-    def __init__(self, name: str, handler: Callable[..., object]) -> None:
+    def __init__(
+        self, name: str, handler: Callable[..., object], former: Collection[str] = ()
+    ) -> None:
+        self._former = frozenset(former)
         self._name = name
         self._globals = getattr(inspect.unwrap(handler), "__globals__", {})
         given = list(signature_of(handler).parameters.values())
@@ -57,33 +60,36 @@ class Signature:
 
     def encode(self, arguments: dict[str, Any], *, check: bool = True) -> bytes:
         """Return the payload. With `check`, refuse arguments that the handler would not get."""
-        checker = self._check
+        parameters = self.decoder
         try:
             payload = encode(arguments, self._field_names)
             if check:
                 if self._job_parameter in arguments:
                     text = "the handler's first parameter has this name; rename one of them"
                     raise Mismatch(text, self._job_parameter)
-                checker.run(arguments, payload)
+                check_arguments(parameters, arguments, payload)
         except Mismatch as error:
             text = f"the job {self._name!r} cannot be sent: {error}"
             raise UnfitArgumentError(text) from error.__cause__
         return payload
 
     def decode(self, payload: bytes) -> dict[str, Any]:
-        """Raise ValueError if the payload does not fit."""
+        """Raise ValueError if the payload does not fit, which may be an UnknownField."""
+        memo = Memo()
+        memo.former = self._former
         try:
             value = json.loads(payload.decode())
-            arguments: dict[str, Any] = self.decoder.decode(value, {})
+            arguments: dict[str, Any] = self.decoder.decode(value, memo)
         except RecursionError:
             raise ValueError("the payload is nested too deeply") from None
         except Mismatch as error:
             # A dead letter keeps only the text, so that includes the error of a constructor.
             cause = f": {error.__cause__}" if error.__cause__ else ""
             raise ValueError(f"{error}{cause}") from None
-        if self._has_rest:
-            value.pop(self._job_parameter, None)
-            return {**value, **arguments}
+        if self._job_parameter in arguments:  # Not even `**kwargs` can take it.
+            if self._job_parameter not in self._former:
+                raise UnknownField(self._job_parameter)
+            del arguments[self._job_parameter]
         return arguments
 
     @cached_property
@@ -95,14 +101,12 @@ class Signature:
         }
         codecs = Codecs()
         try:
-            result = codecs.parameters(hints, self._required, self._globals)
+            result = codecs.parameters(
+                hints, self._required, self._globals, has_rest=self._has_rest
+            )
         except (NameError, RecursionError, InvalidArgumentError) as error:
             raise InvalidArgumentError(
                 f"check the annotations of {self._name!r}: {error}"
             ) from None
         self._field_names = codecs.field_names
         return result
-
-    @cached_property
-    def _check(self) -> Check:
-        return Check(self._name, self.decoder)

@@ -42,6 +42,8 @@ class DefineOptions(TypedDict, total=False):
     """How long the handler may run before its attempt fails; by default, the worker's `timeout`."""
     former_names: Sequence[str]
     """Earlier names, whose stored jobs the handler still runs."""
+    former_arguments: Sequence[str]
+    """Removed arguments, or fields such as `address.zip`, which a worker ignores in stored jobs."""
     unique: Callable[..., Key] | None
     """Derives a key from the arguments that it names, as in `lambda asset: asset`.
 
@@ -80,10 +82,13 @@ class Spec:
         backoff: tuple[Duration, Duration] | None = None,
         timeout: Duration | None = None,
         former_names: Sequence[str] = (),
+        former_arguments: Sequence[str] = (),
         unique: Callable[..., Key] | None = None,
     ) -> None:
         if isinstance(former_names, str):
             raise invalid("former_names", former_names, "pass a list of names")
+        if isinstance(former_arguments, str):
+            raise invalid("former_arguments", former_arguments, "pass a list of names")
         if inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler):
             raise invalid("the handler", handler, "remove its `yield`")
         if attempts is not None and (not isinstance(attempts, int) or attempts < 1):
@@ -97,7 +102,8 @@ class Spec:
         seconds = backoff and (to_timeout("backoff", backoff[0]), to_timeout("backoff", backoff[1]))
         self.retries = Retries(attempts or math.inf, seconds)
         self.timeout = None if timeout is None else to_timeout("timeout", timeout)
-        self.signature = Signature(name, handler)
+        former = [require_name("a former argument", it) for it in former_arguments]
+        self.signature = Signature(name, handler, former)
         self.unique = unique and self.signature.select(unique)
 
     def message(self, arguments: dict[str, Any], options: SendOptions, *, check: bool) -> Message:

@@ -1,6 +1,7 @@
 """The interface of a codec, which handles the values of one annotation."""
 
 from abc import ABC, abstractmethod
+from collections.abc import Collection
 from enum import IntEnum
 from types import NoneType
 from typing import Any, NamedTuple
@@ -9,9 +10,9 @@ JSON_SCALARS: frozenset[type] = frozenset({str, int, float, bool, NoneType})
 # What the constructors of the supported types raise for a value that does not fit.
 REJECTIONS = ValueError, TypeError, ArithmeticError
 
-# The costs of decoding. Any number of loose fits is better than a dropped field.
+# The costs of decoding. Any number of loose fits is better than an unknown field.
 LOOSE = 1
-DROPPED = 2**32
+UNKNOWN = 2**32
 UNFIT = float("inf")
 
 
@@ -30,6 +31,16 @@ class Mismatch(ValueError):
         return f"{self.path.removeprefix('.')}: {self.reason}" if self.path else self.reason
 
 
+class UnknownField(ValueError):
+    """A payload has a field that `record` lacks. The path has only the names of fields."""
+
+    def __init__(self, name: str, prefix: str = "", record: str = "") -> None:
+        self.path = prefix + name
+        self.prefix = prefix
+        self.record = record
+        super().__init__(f"the argument {self.path!r} is unknown")
+
+
 class Distance(IntEnum):
     """How far a sent value is from what a codec returns for it."""
 
@@ -40,20 +51,24 @@ class Distance(IntEnum):
 
 
 class Difference(NamedTuple):
-    """A place where the handler gets something else. It is harmless unless it has a text."""
+    """A place where the handler gets something else. It is harmless unless it has a refusal."""
 
     distance: Distance
-    warning: str = ""
     refusal: str = ""
     path: tuple[str, ...] = ()
 
 
 def under(step: str, differences: list[Difference]) -> list[Difference]:
-    return [Difference(*it[:3], (step, *it.path)) for it in differences]
+    return [Difference(it.distance, it.refusal, (step, *it.path)) for it in differences]
 
 
-Memo = dict[tuple[str, "Codec", int], Any]
-"""Results for one payload, by their kind, their codec and the `id` of their plain value."""
+class Memo(dict[tuple[str, "Codec", int], Any]):
+    """Results for one payload, by their kind, their codec and the `id` of their plain value."""
+
+    former: Collection[str] = ()
+    """The paths of the unknown fields to ignore."""
+    prefix = ""
+    """The path of the record that is being decoded, with a final dot."""
 
 
 class Codec(ABC):
@@ -67,7 +82,7 @@ class Codec(ABC):
 
     @abstractmethod
     def decode(self, plain: Any, memo: Memo) -> Any:
-        """Return the value for the handler, or raise Mismatch."""
+        """Return the value for the handler, or raise Mismatch or UnknownField."""
 
     @abstractmethod
     def cost(self, plain: Any, memo: Memo) -> float:

@@ -1,10 +1,21 @@
-"""The codecs of arrays, and of objects whose keys are data."""
+"""The codecs of arrays, of objects whose keys are data, and of values without a type."""
 
 from collections.abc import Iterable, Sequence
 from itertools import repeat
 from typing import Any
 
-from .base import LOOSE, UNFIT, Codec, Difference, Distance, Memo, Mismatch, compare_class, under
+from .base import (
+    JSON_SCALARS,
+    LOOSE,
+    UNFIT,
+    Codec,
+    Difference,
+    Distance,
+    Memo,
+    Mismatch,
+    compare_class,
+    under,
+)
 from .encoding import parts
 
 
@@ -71,8 +82,9 @@ class Array(Codec):
 class Dictionary(Codec):
     json_types = frozenset({dict})
 
-    def __init__(self, name: str, keys: Codec, values: Codec) -> None:
+    def __init__(self, name: str, kind: type, keys: Codec, values: Codec) -> None:
         self.name = name
+        self._kind = kind
         self._keys = keys
         self._values = values
         # JSON writes every key as a string, so only IntegerKey restores another type.
@@ -92,7 +104,7 @@ class Dictionary(Codec):
             except Mismatch as error:
                 error.under("[...]")
                 raise
-        return result
+        return result if self._kind is dict else self._kind(result)
 
     def cost(self, plain: Any, memo: Memo) -> float:
         if type(plain) is not dict:
@@ -105,14 +117,14 @@ class Dictionary(Codec):
     def compare(self, sent: Any, plain: Any, memo: Memo) -> list[Difference]:
         if len(items := parts(sent)) != len(plain):
             return [Difference(Distance.CONVERTED, refusal="two keys have the same text in JSON")]
-        result = compare_class(sent, dict)
+        result = compare_class(sent, self._kind)
         for (key, item), text in zip(items.items(), plain, strict=True):
             result += under("", self._keys.compare(key, text, memo))
             result += under("[...]", self._values.compare(item, plain[text], memo))
         return result
 
     def is_safe(self, sent: Any) -> bool:
-        if type(sent) is not dict or not self._safe_keys.issuperset(map(type, sent)):
+        if type(sent) is not self._kind or not self._safe_keys.issuperset(map(type, sent)):
             return False
         return _are_safe(self._values, sent.values())
 
@@ -130,7 +142,7 @@ class IntegerKey(Codec):
     def decode(self, plain: Any, memo: Memo) -> Any:
         try:
             # A shared memo would confuse temporary integers that get the same `id`.
-            return self._codec.decode(int(plain), {})
+            return self._codec.decode(int(plain), Memo())
         except ValueError:
             raise self.mismatch(plain) from None
 
@@ -139,11 +151,57 @@ class IntegerKey(Codec):
             number = int(plain)
         except ValueError:
             return UNFIT
-        return self._codec.cost(number, {}) + (0 if str(number) == plain else LOOSE)
+        return self._codec.cost(number, Memo()) + (0 if str(number) == plain else LOOSE)
 
     def compare(self, sent: Any, plain: Any, memo: Memo) -> list[Difference]:
-        return self._codec.compare(sent, int(plain), {})
+        return self._codec.compare(sent, int(plain), Memo())
+
+
+class Anything(Codec):
+    """The handler gets the parsed JSON, so only a value that equals its JSON can be sent."""
+
+    name = "Any"
+    safe_types = JSON_SCALARS
+
+    def __init__(self) -> None:
+        self._array = Array("list", list, self)
+        self._object = Dictionary("dict", dict, self, self)
+
+    def decode(self, plain: Any, memo: Memo) -> Any:
+        return plain
+
+    def cost(self, plain: Any, memo: Memo) -> float:
+        return 0
+
+    def compare(self, sent: Any, plain: Any, memo: Memo) -> list[Difference]:
+        if isinstance(sent, list):
+            return self._array.compare(sent, plain, memo)
+        if isinstance(sent, dict):
+            return self._object.compare(sent, plain, memo)
+        if sent == plain:
+            return compare_class(sent, type(plain))
+        actual, arriving = type(sent).__name__, type(plain).__name__
+        text = f"its {actual} arrives as {arriving}; annotate it precisely, or pass a {arriving}"
+        return [Difference(Distance.CONVERTED, text)]
+
+    def is_safe(self, sent: Any) -> bool:
+        # This runs for most sends without annotations, so it avoids a call for each value.
+        pending = [sent]
+        for it in pending:
+            if (kind := type(it)) in JSON_SCALARS:
+                continue
+            if kind is list:
+                pending += it
+            elif kind is dict and _STRING.issuperset(map(type, it)):
+                pending += it.values()
+            else:
+                return False
+        return True
 
 
 def _are_safe(codec: Codec, items: Iterable[object]) -> bool:
     return codec.safe_types.issuperset(map(type, items)) or all(map(codec.is_safe, items))
+
+
+_STRING = frozenset({str})
+ANYTHING = Anything()

@@ -9,6 +9,7 @@ from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
+from . import pydantic_types
 from .base import Mismatch
 
 _FAILURES = TypeError, ValueError, RecursionError
@@ -53,6 +54,10 @@ def _simplify(value: object) -> object:
             return dict(value)
     if dataclasses.is_dataclass(value):
         return {it.name: getattr(value, it.name) for it in dataclasses.fields(value) if it.init}
+    if pydantic_types.is_model(type(value)):
+        return pydantic_types.fields_of(value)
+    if pydantic_types.has_schema(type(value)):
+        return pydantic_types.to_plain(value)
     raise TypeError(f"its type is {type(value).__name__}; pass an ID or a dataclass instead")
 
 

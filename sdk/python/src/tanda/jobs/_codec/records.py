@@ -1,27 +1,31 @@
 """The codecs of objects whose fields have names and annotations."""
 
 import dataclasses
-from collections.abc import Iterable
+from abc import abstractmethod
+from collections.abc import Mapping
 from typing import Any
 
+from . import pydantic_types
 from .base import (
-    DROPPED,
     LOOSE,
     REJECTIONS,
     UNFIT,
+    UNKNOWN,
     Codec,
     Difference,
     Distance,
     Memo,
     Mismatch,
+    UnknownField,
     compare_class,
     under,
 )
+from .containers import Dictionary
 from .encoding import parts, to_json
 
 
 class Fields(Codec):
-    """A `TypedDict`, or a handler's parameters. A newer sender's unknown fields are ignored."""
+    """A `TypedDict`, or a handler's parameters."""
 
     json_types = frozenset({dict})
 
@@ -30,23 +34,35 @@ class Fields(Codec):
         # These are filled later, because a field may refer to its own record.
         self.codecs: dict[str, Codec] = {}
         self.required: set[str] = set()
+        self.extra: Dictionary | None = None
+        """The codec of all other fields together, if the record takes any."""
 
     def decode(self, plain: Any, memo: Memo) -> Any:
         if type(plain) is not dict:
             raise self.mismatch(plain)
-        result = {}
+        result, failure, prefix = {}, None, memo.prefix
+        others = None if plain.keys() <= self.codecs.keys() else self._others(plain)
+        if others and not self.extra:
+            for name in others:
+                if prefix + name not in memo.former:
+                    raise UnknownField(name, prefix, self.name)
+        # An unknown field in a later value takes precedence: a newer worker may decode the job.
         for name, codec in self.codecs.items():
-            if name in plain:
-                item = plain[name]
+            if name not in plain:
+                if name in self.required:
+                    failure = failure or Mismatch(f"{name} is missing")
+            elif type(item := plain[name]) in codec.safe_types:
+                result[name] = item
+            else:
+                memo.prefix = f"{prefix}{name}."
                 try:
-                    is_final = type(item) in codec.safe_types
-                    result[name] = item if is_final else codec.decode(item, memo)
+                    result[name] = codec.decode(item, memo)
                 except Mismatch as error:
-                    error.under(f".{name}")
-                    raise
-            elif name in self.required:
-                raise Mismatch(f"{name} is missing")
-        return result
+                    failure = failure or error.under(f".{name}")
+                memo.prefix = prefix
+        if failure:
+            raise failure
+        return result | self.extra.decode(others, memo) if others and self.extra else result
 
     def cost(self, plain: Any, memo: Memo) -> float:
         if type(plain) is not dict or not self.required <= plain.keys():
@@ -54,7 +70,7 @@ class Fields(Codec):
         total: float = 0
         for name, item in plain.items():
             if (codec := self.codecs.get(name)) is None:
-                total += DROPPED
+                total += LOOSE + self.extra.cost({name: item}, memo) if self.extra else UNKNOWN
             elif type(item) not in codec.safe_types:
                 total += codec.cost(item, memo)
         return total
@@ -64,9 +80,10 @@ class Fields(Codec):
 
     def compare_fields(self, sent: dict[Any, Any], plain: Any, memo: Memo) -> list[Difference]:
         result = []
-        if not sent.keys() <= self.codecs.keys():
-            text = f"it loses the fields that {self.name} does not have; add them, or use a union"
-            result.append(Difference(Distance.SUBTYPE, text))
+        if (others := self._others(sent)) and self.extra:
+            result += self.extra.compare(others, self._others(plain), memo)
+        elif others:
+            result.append(Difference(Distance.SUBTYPE, f"it has fields that {self.name} lacks"))
         for name, codec in self.codecs.items():
             if name not in plain or type(item := sent.get(name)) in codec.safe_types:
                 continue
@@ -79,21 +96,35 @@ class Fields(Codec):
             return False
         return all(self.codecs[name].is_safe(it) for name, it in sent.items())
 
+    def _others(self, fields: dict[Any, Any]) -> dict[Any, Any]:
+        return {name: it for name, it in fields.items() if name not in self.codecs}
 
-class Dataclass(Codec):
+
+class Record(Codec):
+    """A class whose constructor takes its fields, and may check or change them."""
+
     json_types = frozenset({dict})
+    own_class: type
 
     def __init__(self, kind: Any) -> None:
         self.name = kind.__name__
         self.fields = Fields(self.name)
         self.own_class = self._kind = kind
-        self._only_stores = _only_stores(kind)
+
+    @abstractmethod
+    def construct(self, fields: dict[str, Any]) -> Any: ...
+
+    @abstractmethod
+    def state(self, instance: Any) -> dict[str, Any]:
+        """Return the attributes that decide whether two instances are equal."""
 
     def decode(self, plain: Any, memo: Memo) -> Any:
         fields = self.fields.decode(plain, memo)
         try:
-            result = memo["instance", self, id(plain)] = self._kind(**fields)
+            result = memo["instance", self, id(plain)] = self.construct(fields)
         except REJECTIONS as error:
+            if rule := pydantic_types.broken_rule(error):
+                raise Mismatch(f"the validation of {self.name} failed with {rule}") from None
             text = f"the constructor of {self.name} raised {type(error).__name__}"
             raise Mismatch(text) from error
         return result
@@ -105,18 +136,39 @@ class Dataclass(Codec):
         return total + LOOSE * len(self.fields.codecs.keys() - plain.keys())
 
     def compare(self, sent: Any, plain: Any, memo: Memo) -> list[Difference]:
-        if type(sent) is self._kind:
-            fields = {name: getattr(sent, name) for name in self.fields.codecs}
-            result = self.fields.compare_fields(fields, plain, memo)
-            if not self._only_stores and ("instance", self, id(plain)) in memo:
-                result += self._changes(sent, memo["instance", self, id(plain)], result)
-            return result
-        [difference] = compare_class(sent, self._kind)
-        if dataclasses.is_dataclass(sent):
-            actual = type(sent).__name__
-            text = f"it arrives as {self.name} instead of {actual}; add {actual} to the annotation"
-            difference = Difference(difference.distance, text)
-        return [difference, *self.fields.compare_fields(parts(sent), plain, memo)]
+        result = self.fields.compare_fields(parts(sent), plain, memo)
+        if (kind := type(sent)) not in (self._kind, self.own_class):
+            [difference] = compare_class(sent, self._kind)
+            if not isinstance(sent, Mapping):
+                actual = kind.__name__
+                text = f"it arrives as {self.name} instead of {actual}; annotate it as {actual}"
+                difference = Difference(difference.distance, text)
+            return [difference, *result]
+        if (key := ("instance", self, id(plain))) in memo:
+            arriving = self.state(memo[key])
+            for name, it in self.state(sent).items():
+                if _differs(it, arriving.get(name)):
+                    text = (
+                        f"the constructor of {self.name} gives it another value in the worker; "
+                        "make it a field that the constructor stores unchanged"
+                    )
+                    result.append(Difference(Distance.EQUAL, text, (f".{name}",)))
+        return result
+
+
+class Dataclass(Record):
+    def __init__(self, kind: Any) -> None:
+        super().__init__(kind)
+        self._only_stores = _only_stores(kind)
+        self._compared = [it.name for it in dataclasses.fields(kind) if it.compare]
+
+    def construct(self, fields: dict[str, Any]) -> Any:
+        return self._kind(**fields)
+
+    def state(self, instance: Any) -> dict[str, Any]:
+        if self._only_stores:
+            return {}
+        return {name: getattr(instance, name, None) for name in self._compared}
 
     def is_safe(self, sent: Any) -> bool:
         if type(sent) is not self._kind or not self._only_stores:
@@ -127,13 +179,20 @@ class Dataclass(Codec):
                 return False
         return True
 
-    def _changes(self, sent: Any, arriving: Any, known: list[Difference]) -> Iterable[Difference]:
-        explained = {it.path[0] for it in known}
-        for field in dataclasses.fields(sent):
-            step = f".{field.name}"
-            if field.compare and step not in explained and _differs(sent, arriving, field.name):
-                text = f"the constructor of {self.name} gives it another value in the worker"
-                yield Difference(Distance.EQUAL, text, path=(step,))
+
+class Model(Record):
+    """A model of pydantic. Its fields travel like those of a dataclass, and then it validates."""
+
+    def __init__(self, kind: Any) -> None:
+        super().__init__(kind)
+        self.own_class = kind.__pydantic_generic_metadata__["origin"] or kind
+
+    def construct(self, fields: dict[str, Any]) -> Any:
+        return self._kind.model_validate(fields, by_alias=False, by_name=True)
+
+    def state(self, instance: Any) -> dict[str, Any]:
+        fields = {name: getattr(instance, name, None) for name in self.fields.codecs}
+        return fields | (instance.__pydantic_private__ or {})
 
 
 def _only_stores(kind: Any) -> bool:
@@ -147,11 +206,9 @@ def _only_stores(kind: Any) -> bool:
     return set(parameters) == {it.name for it in dataclasses.fields(kind)}
 
 
-def _differs(sent: object, arriving: object, name: str) -> bool:
+def _differs(before: object, after: object) -> bool:
     try:
-        before = getattr(sent, name)
-        after = getattr(arriving, name)
         # The JSON decides for classes that compare by identity.
         return bool(before != after) and to_json(before) != to_json(after)
-    except (*REJECTIONS, AttributeError):
-        return False  # A field that holds no data, such as a lock, is not expected to travel.
+    except REJECTIONS:
+        return True

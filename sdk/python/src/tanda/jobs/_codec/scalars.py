@@ -6,6 +6,7 @@ from abc import abstractmethod
 from collections.abc import Callable
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
+from fractions import Fraction
 from types import NoneType
 from typing import Any
 from uuid import UUID
@@ -21,26 +22,10 @@ from .base import (
     Memo,
     compare_class,
 )
+from .containers import ANYTHING
 
 _IMPRECISE = "it loses precision as a float; use a smaller value or another type"
-
-
-class Anything(Codec):
-    name = "Any"
-    safe_types = JSON_SCALARS
-
-    def decode(self, plain: Any, memo: Memo) -> Any:
-        return plain
-
-    def cost(self, plain: Any, memo: Memo) -> float:
-        return 0
-
-    def compare(self, sent: Any, plain: Any, memo: Memo) -> list[Difference]:
-        is_same = type(sent) is type(plain) and sent == plain
-        return [] if is_same else [Difference(Distance.CONVERTED)]
-
-    def is_safe(self, sent: Any) -> bool:
-        return True
+_DURATION = re.compile(r"(-?)PT(?=\d)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?", re.ASCII)
 
 
 class Primitive(Codec):
@@ -102,7 +87,11 @@ class Float(_Number):
     safe_types = frozenset({float})
 
     def convert(self, plain: Any) -> Any:
-        return float(plain)
+        value = float(plain)
+        # Go and JavaScript write a large float as its shortest digits, followed by zeros.
+        if type(plain) is int and value != plain and Fraction(repr(value)) != plain:
+            raise ValueError
+        return value
 
     def compare(self, sent: Any, plain: Any, memo: Memo) -> list[Difference]:
         if isinstance(sent, int):
@@ -114,11 +103,22 @@ class Float(_Number):
 
 
 class Seconds(_Number):
+    """Python sends a number of seconds, and Go a duration in ISO 8601."""
+
     name = "timedelta"
+    json_types = frozenset({float, int, str})
     own_class = timedelta
 
     def convert(self, plain: Any) -> Any:
-        return timedelta(seconds=plain)
+        if type(plain) is not str:
+            return timedelta(seconds=plain)
+        if (match := _DURATION.fullmatch(plain)) is None:
+            raise ValueError
+        hours, minutes, seconds = (Fraction(it or 0) for it in match.groups()[1:])
+        microseconds = (3600 * hours + 60 * minutes + seconds) * 10**6
+        if not microseconds.is_integer():
+            raise ValueError
+        return timedelta(microseconds=int(-microseconds if match[1] else microseconds))
 
     def compare(self, sent: Any, plain: Any, memo: Memo) -> list[Difference]:
         if isinstance(sent, timedelta) and sent != self.convert(plain):
@@ -208,7 +208,7 @@ def _compare_value(sent: object, arriving: object) -> list[Difference]:
 
 # The parsers accept more than the usual forms: `datetime.fromisoformat` also takes a date.
 SCALARS: dict[object, Codec] = {
-    **dict.fromkeys([Any, object], Anything()),
+    **dict.fromkeys([Any, object], ANYTHING),
     **{it: Primitive(it) for it in (str, int, bool, NoneType)},
     float: Float(),
     timedelta: Seconds(),

@@ -69,7 +69,7 @@ class Union(Codec):
         ranking = self._ranking(plain, memo)
         chosen = memo.get(("member", self, id(plain))) or ranking[0][1]
         found = chosen.compare(sent, plain, memo)
-        if not found or any(it.refusal for it in found):
+        if not found:
             return found
         rivals = [(it.compare(sent, plain, memo), it) for _, it in ranking if it is not chosen]
         if any(it.distance is Distance.CONVERTED and not it.path for it in found):
@@ -78,8 +78,6 @@ class Union(Codec):
         if meant is chosen:
             return found
         text = f"it arrives as {chosen.name} instead of {meant.name}; {_ADVICE}"
-        if all(it.distance is Distance.EQUAL for it in found):
-            return [Difference(Distance.EQUAL, warning=text)]
         return [Difference(Distance.SUBTYPE, refusal=text)]
 
 
