@@ -14,7 +14,8 @@ def resize(job: tanda.Job, asset: str, width: int) -> None:
 
 
 @jobs.define("scan", queue="libraries", unique=lambda library: library)
-def scan(job: tanda.Job, library: str) -> None: ...
+def scan(job: tanda.Job, library: str) -> None:
+    pass  # Scan the library here.
 
 
 resize.options(tenant="acme").send(asset="a1", width=200)

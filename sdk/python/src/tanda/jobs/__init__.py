@@ -3,7 +3,8 @@
     jobs = tanda.Jobs()
 
     @jobs.define("resize", queue="media", attempts=5)
-    def resize(job: tanda.Job, asset: str, width: int) -> None: ...
+    def resize(job: tanda.Job, asset: str, width: int) -> None:
+        print(asset, width)
 
     resize.options(tenant="acme").send(asset="a1", width=200)
     jobs.run(concurrency=8)

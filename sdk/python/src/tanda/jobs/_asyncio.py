@@ -58,6 +58,16 @@ class AsyncJobs(Registry):
         check_names(options, DefineOptions)
         return lambda handler: AsyncDefinition(self, self._add(Spec(name, handler, **options)))
 
+    def declare[**P](
+        self, name: str, **options: Unpack[DefineOptions]
+    ) -> Callable[[Callable[Concatenate[AsyncJob, P], object]], AsyncDefinition[P]]:
+        """See `Jobs.declare`."""
+        require_name("the job's name", name)
+        check_names(options, DefineOptions)
+        return lambda stub: AsyncDefinition(
+            self, self._add(Spec(name, stub, is_declared=True, **options))
+        )
+
     async def send_message(self, message: Message) -> Sent:
         """See `Jobs.send_message`."""
         if not self._middleware:

@@ -70,7 +70,8 @@ class Jobs(Registry):
         """Decorate the handler of the job `name`; see `tanda.jobs.DefineOptions`.
 
         The handler's parameters after the `Job` are the job's arguments. Returning completes the
-        job, and raising fails the attempt. `PermanentError` skips the retries.
+        job, and raising fails the attempt. `PermanentError` skips the retries. A body of only
+        `...` has the effect of `declare`.
         """
         require_name("the job's name", name)
         check_names(options, DefineOptions)
@@ -81,6 +82,16 @@ class Jobs(Registry):
             return Definition(self, self._add(Spec(name, handler, **options)))
 
         return decorate
+
+    def declare[**P](
+        self, name: str, **options: Unpack[DefineOptions]
+    ) -> Callable[[Callable[Concatenate[Job, P], object]], Definition[P]]:
+        """Like `define`, for a job that another program runs. Workers and the fake skip it."""
+        require_name("the job's name", name)
+        check_names(options, DefineOptions)
+        return lambda stub: Definition(
+            self, self._add(Spec(name, stub, is_declared=True, **options))
+        )
 
     def send_message(self, message: Message) -> Sent:
         """Send the result of a definition's `message`, and return once it is on disk."""

@@ -90,10 +90,17 @@ class Registry:
         require_count("concurrency", work["concurrency"])
         specs: dict[str, list[Spec]] = {}
         for spec in self._specs.values() if only is None else (it._spec for it in only):
+            if not spec.has_handler:
+                if only is None:
+                    continue
+                text = f"the job {spec.name!r} has no handler; add one, or remove it from `only`"
+                raise InvalidArgumentError(text)
             spec.signature.decoder  # noqa: B018 - An unsupported annotation must fail no job.
             specs.setdefault(spec.queue, []).append(spec)
         if not specs:
-            raise InvalidArgumentError("no job is defined; import the modules that define them")
+            raise InvalidArgumentError(
+                "no job is defined with a handler; import the modules that define them"
+            )
         if queues is not None and not (queues and specs.keys() >= set(queues)):
             raise invalid("queues", queues, f"pass a list with some of {sorted(specs)}")
         chosen = dict.fromkeys(queues or specs)

@@ -16,6 +16,7 @@ from ._format import BATCH_HEADER, COST_HEADER, NAME_HEADER, UNIQUE_HEADER, scop
 from ._job import current_tenant
 from ._schedules import ScheduleEntry, When
 from ._signature import Signature
+from ._stub import is_stub
 
 # The headers that a send cannot set, each with what sets it.
 _OWN_HEADERS = {
@@ -30,7 +31,7 @@ _OWN_HEADERS = {
 
 
 class DefineOptions(TypedDict, total=False):
-    """The keyword arguments of `define`."""
+    """The keyword arguments of `define` and `declare`."""
 
     queue: str
     """Default `jobs`."""
@@ -77,6 +78,7 @@ class Spec:
         name: str,
         handler: Callable[..., Any],
         *,
+        is_declared: bool = False,
         queue: str = "jobs",
         attempts: int | None = None,
         backoff: tuple[Duration, Duration] | None = None,
@@ -99,6 +101,7 @@ class Spec:
         self.names = list(dict.fromkeys(require_name("a name", it) for it in (name, *former_names)))
         self.queue = require_name("queue", queue)
         self.handler = handler
+        self.has_handler = not (is_declared or is_stub(handler))
         seconds = backoff and (to_timeout("backoff", backoff[0]), to_timeout("backoff", backoff[1]))
         self.retries = Retries(attempts or math.inf, seconds)
         self.timeout = None if timeout is None else to_timeout("timeout", timeout)

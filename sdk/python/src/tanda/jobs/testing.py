@@ -183,8 +183,8 @@ class _Fake:
                     f"{job.name!r} is still waiting; the fake ignores delays, so give a job that "
                     "sends itself a condition that ends it"
                 )
-            spec = self._broker.spec(job.message)
-            yield job, Dispatcher(spec.queue, [spec], self._jobs._middleware)
+            if (spec := self._broker.spec(job.message)).has_handler:
+                yield job, Dispatcher(spec.queue, [spec], self._jobs._middleware)
 
 
 class FakeJobs(_Fake):
@@ -197,7 +197,8 @@ class FakeJobs(_Fake):
         """Run each waiting job once on this thread, and then the jobs that it has sent.
 
         A handler's error fails its job and ends the call. A postponed job waits for the next call.
-        The call fails after 10,000 runs of jobs that were sent during it.
+        A declared job never runs. The call fails after 10,000 runs of jobs that were sent during
+        it.
         """
         for job, dispatcher in self._waiting():
             delivery = FakeDelivery(job.message)
