@@ -1,25 +1,27 @@
 """The option `on_commit` of the backend for Django."""
 
 import asyncio
-import logging
 import socket
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
-from datetime import timedelta
+from contextlib import contextmanager, nullcontext, suppress
+from datetime import datetime, timedelta
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from asgiref.sync import async_to_sync
 from django.core.exceptions import ImproperlyConfigured
-from django.db import transaction
+from django.db import connections, transaction
 from django.tasks import signals, task_backends
+from django.test import TestCase, override_settings
 from django.utils import timezone
 from django_project import notes, options
 
-from tanda import InvalidArgumentError
+from tanda import InvalidArgumentError, TandaError
 from tanda.jobs import Middleware, Send
 from tanda.jobs.testing import FakeJobs
+
+DATABASES = ["default", "reports"]
 
 
 @contextmanager
@@ -66,16 +68,17 @@ def test_a_task_is_sent_after_the_commit_and_never_after_a_rollback(
 
 
 @pytest.mark.parametrize(
-    ("option", "waits_for"), [(True, "default"), ("reports", "reports"), (False, ""), (None, "")]
+    ("option", "waits_for"),
+    [(None, DATABASES), (True, DATABASES), ("reports", ["reports"]), (False, [])],
 )
-def test_the_option_selects_the_database(
-    shop: SimpleNamespace, option: object, waits_for: str
+def test_the_option_selects_the_databases(
+    shop: SimpleNamespace, option: object, waits_for: list[str]
 ) -> None:
-    for database in ("default", "reports"):
+    for database in DATABASES:
         with faked(on_commit=option) as fake:
             with transaction.atomic(using=database):
                 shop.note.enqueue(1)
-                assert values(fake) == ([] if database == waits_for else [1])
+                assert values(fake) == ([] if database in waits_for else [1])
             assert values(fake) == [1]
 
 
@@ -120,21 +123,125 @@ def test_a_long_transaction_does_not_move_run_after(
     assert [it.message.delay for it in fake.sent] == [timedelta(hours=2)]
 
 
-def test_a_failed_send_is_logged_and_later_callbacks_run(
-    shop: SimpleNamespace, caplog: pytest.LogCaptureFixture
+@override_settings(USE_TZ=False, TIME_ZONE="Europe/Berlin")
+def test_naive_times_follow_the_time_zone(
+    shop: SimpleNamespace, fake: FakeJobs, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    later: list[str] = []
+    def record(task_result: Any, **_: object) -> None:
+        zones.append(task_result.enqueued_at.tzinfo)
+
+    zones: list[object] = []
+    signals.task_started.connect(record)
+    # Summer time starts in this night.
+    monkeypatch.setattr(timezone, "now", lambda: datetime(2027, 3, 27, 12))
+    shop.note.using(run_after=datetime(2027, 3, 28, 12)).enqueue(1)
+    assert [it.message.delay for it in fake.sent] == [timedelta(hours=23)]
+    fake.drain()
+    assert zones == [None]
+
+
+@pytest.mark.parametrize("databases", [DATABASES, DATABASES[::-1]])
+@pytest.mark.parametrize("rolled_back", [None, *DATABASES])
+def test_a_task_waits_for_every_open_transaction(
+    shop: SimpleNamespace, fake: FakeJobs, databases: list[str], rolled_back: str | None
+) -> None:
+    outer, inner = databases
+    with transaction.atomic(using=outer):
+        with transaction.atomic(using=inner):
+            shop.note.enqueue(1)
+            if rolled_back:
+                transaction.set_rollback(True, using=rolled_back)
+        assert fake.sent == []
+    assert values(fake) == ([] if rolled_back else [1])
+
+
+def test_the_transaction_of_a_test_case_does_not_count(
+    shop: SimpleNamespace, fake: FakeJobs
+) -> None:
+    class Case(TestCase):
+        databases = "__all__"
+
+        def runTest(self) -> None:
+            shop.note.enqueue(1)
+            assert values(fake) == [1]
+            with self.captureOnCommitCallbacks(execute=True), transaction.atomic():
+                shop.note.enqueue(2)
+                assert values(fake) == [1]
+
+    Case.setUpClass()
+    try:
+        Case().debug()
+    finally:
+        Case.tearDownClass()
+        Case.doClassCleanups()
+    assert values(fake) == [1, 2]
+
+
+@pytest.mark.parametrize("database", DATABASES)
+@pytest.mark.parametrize("is_atomic", [False, True])
+def test_without_autocommit_only_an_immediate_send_works(
+    shop: SimpleNamespace, database: str, is_atomic: bool
+) -> None:
+    transaction.set_autocommit(False, using=database)
+    try:
+        with transaction.atomic(using=database) if is_atomic else nullcontext():
+            with faked(), pytest.raises(transaction.TransactionManagementError, match=database):
+                shop.note.enqueue(1)
+            with faked(on_commit=False) as fake:
+                shop.note.enqueue(2)
+            assert values(fake) == [2]
+    finally:
+        transaction.rollback(using=database)
+        transaction.set_autocommit(True, using=database)
+
+
+def test_the_setting_autocommit_applies_before_the_first_query(
+    shop: SimpleNamespace, fake: FakeJobs, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    connections["default"].close()
+    monkeypatch.setitem(connections["default"].settings_dict, "AUTOCOMMIT", False)
+    with pytest.raises(transaction.TransactionManagementError, match="on_commit"):
+        shop.note.enqueue(1)
+
+
+@pytest.mark.parametrize("databases", [DATABASES, DATABASES[::-1]])
+def test_a_failed_send_raises_after_all_callbacks(
+    shop: SimpleNamespace, databases: list[str]
+) -> None:
+    def later() -> None:
+        with transaction.atomic(using=outer):  # Its commit must not raise the error.
+            pass
+        ran.append(outer)
+
+    outer, inner = databases
+    ran: list[str] = []
     with socket.create_server(("127.0.0.1", 0)) as silent:
         url = f"http://user:secret@127.0.0.1:{silent.getsockname()[1]}"
-        with options(on_commit=True, url=url, reconnect_wait=0.01), transaction.atomic():
-            # There are more tasks than the rate limit of the SDK's other log lines.
-            results = [shop.note.enqueue("private") for _ in range(12)]
-            transaction.on_commit(lambda: later.append("ran"))
-    assert later == ["ran"]
-    errors = [it.getMessage() for it in caplog.records if it.levelno == logging.ERROR]
-    for result, error in zip(results, errors, strict=True):
-        assert "shop.samples.note" in error and result.id in error
-    assert "secret" not in caplog.text and "private" not in caplog.text
+        with (
+            options(url=url, reconnect_wait=0.01),
+            pytest.raises(TandaError, match=r"shop\.samples\.note") as raised,
+            transaction.atomic(using=outer),
+        ):
+            with transaction.atomic(using=inner):
+                shop.Order.objects.create(customer="acme")
+                results = [shop.note.enqueue("private") for _ in range(3)]
+            with suppress(OSError), transaction.atomic(using=outer):
+                raise OSError  # Django then replaces its list of callbacks.
+            transaction.on_commit(later, using=outer)
+    assert ran == [outer] and shop.Order.objects.exists()
+    text = "\n".join([str(raised.value), *raised.value.__notes__])
+    assert all(it.id in text for it in results)
+    assert "secret" not in text and "private" not in text
+    with transaction.atomic(using=outer):  # The error is raised only once.
+        pass
+
+
+def test_another_callback_that_fails_drops_no_task(shop: SimpleNamespace, fake: FakeJobs) -> None:
+    with pytest.raises(ZeroDivisionError), transaction.atomic():
+        shop.note.enqueue(1)
+        transaction.on_commit(lambda: 1 / 0)
+        shop.note.enqueue(2)
+    assert values(fake) == [1, 2]
 
 
 def test_a_failed_receiver_does_not_stop_later_sends(
@@ -152,18 +259,3 @@ def test_a_failed_receiver_does_not_stop_later_sends(
         signals.task_enqueued.disconnect(fail)
     assert values(fake) == [1, 2]
     assert "the receiver fails" in caplog.text and "lost" not in caplog.text
-
-
-@pytest.mark.parametrize(("given", "count"), [({}, 1), ({"on_commit": False}, 0)])
-def test_an_unset_option_warns_once(
-    shop: SimpleNamespace, caplog: pytest.LogCaptureFixture, given: dict[str, bool], count: int
-) -> None:
-    with faked(**given):
-        shop.note.enqueue(1)
-        assert caplog.messages == []
-        with transaction.atomic(using="reports"):
-            shop.note.enqueue(2)
-            asyncio.run(shop.note.aenqueue(3))
-            shop.note.enqueue(4)
-    assert len(caplog.messages) == count
-    assert all("shop.samples.note" in it and "on_commit" in it for it in caplog.messages)

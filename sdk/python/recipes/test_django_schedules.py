@@ -19,6 +19,7 @@ from django.tasks import task_backends
 from django.test import override_settings
 from django_project import PAGE, notes, options
 
+from tanda.jobs import Cron
 from tanda.jobs.testing import FakeJobs
 
 NIGHTLY = {"task": "shop.samples.note", "when": "0 3 * * *", "args": [1]}
@@ -89,6 +90,17 @@ def test_a_mistake_is_named_before_any_change(entry: object, problem: str) -> No
     with pytest.raises(CommandError, match=f"schedule 'bad'.*{problem}"):
         deploy(good=NIGHTLY, bad=entry)
     assert deploy() == ("", [])
+
+
+@pytest.mark.usefixtures("project")
+@override_settings(TIME_ZONE="Asia/Tokyo")
+def test_a_cron_pattern_needs_a_zone_unless_the_project_is_in_utc() -> None:
+    for when in ("0 3 * * *", Cron("0 3 * * *", spread=60)):
+        with pytest.raises(CommandError, match=r"Cron\('0 3 \* \* \*', 'Asia/Tokyo'\)"):
+            deploy(nightly={**NIGHTLY, "when": when})
+    for when in (Cron("0 3 * * *", "UTC"), timedelta(days=3650)):
+        assert deploy(nightly={**NIGHTLY, "when": when})[1] == ["nightly"]
+    deploy()
 
 
 @pytest.mark.usefixtures("project")

@@ -3,6 +3,7 @@
 import os
 
 SECRET_KEY = "test"
+TIME_ZONE = "UTC"
 INSTALLED_APPS = ["shop"]
 DEFAULT_AUTO_FIELD = "django.db.models.AutoField"
 DATABASES = {

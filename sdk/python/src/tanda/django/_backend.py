@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import timedelta
+from datetime import UTC, timedelta
 from typing import Any
 from uuid import uuid4
 
@@ -15,7 +15,7 @@ from django.utils import timezone
 from ..fila import Message
 from ..fila._message import encode_message
 from ..jobs import Jobs
-from ._commit import OnCommit
+from ._commit import DeferredSend, OnCommit
 from ._definitions import CLIENT_OPTIONS, RUN_OPTIONS, Definitions, declare
 from ._parameters import Call
 
@@ -40,9 +40,7 @@ class TandaBackend(BaseTaskBackend):
             raise ImproperlyConfigured(
                 f"TASKS[{alias!r}] has the option schedules; also name their application"
             )
-        self._on_commit = _on_commit.setdefault(
-            alias, OnCommit(alias, self.options.get("on_commit"))
-        )
+        self._on_commit = OnCommit(alias, self.options.get("on_commit"))
 
     @property
     def jobs(self) -> Jobs:
@@ -70,27 +68,29 @@ class TandaBackend(BaseTaskBackend):
             errors=[],
             worker_ids=[],
         )
-        result_id = str(uuid4()) if self._on_commit.must_wait(task.module_path) else None
+        transactions = self._on_commit.open_transactions(task.module_path)
+        result_id = str(uuid4()) if transactions else None
         call = Call(result.args, result.kwargs)
         definition, fields = self._definitions.prepare(task, call, result_id)
         message = definition.options(delay=_delay(task)).message(**fields)
         if result_id:
             result = replace(result, id=result_id)
-            self._send_on_commit(message, result)
+            self._defer(message, result).wait_for(transactions)
         else:
             result = replace(result, id=str(self.jobs.send_message(message).id))
             signals.task_enqueued.send(type(self), task_result=result)
         return result
 
-    def _send_on_commit(self, message: Message, result: TaskResult) -> None:
+    def _defer(self, message: Message, result: TaskResult) -> DeferredSend:
         jobs, task = self.jobs, result.task
         message = jobs._through_middleware(message)  # It may read the state of the request.
         encode_message(message)  # Raises the errors that need no broker.
-        self._on_commit.defer(
-            f"the task {task.module_path} with the ID {result.id}",
-            send=lambda: jobs._sender.send(replace(message, delay=_delay(task))),
-            on_sent=lambda: signals.task_enqueued.send(type(self), task_result=result),
-        )
+
+        def send() -> None:
+            jobs._sender.send(replace(message, delay=_delay(task)))
+            signals.task_enqueued.send_robust(type(self), task_result=result)
+
+        return DeferredSend(f"the task {task.module_path} with the ID {result.id}", send)
 
     def _define_all(self, queues: Sequence[str]) -> None:
         """Prepare a worker, which may be asked to work on `queues`."""
@@ -108,17 +108,19 @@ def tanda_backends() -> dict[str, TandaBackend]:
 
 
 def _delay(task: Task) -> timedelta | None:
-    return task.run_after - timezone.now() if task.run_after else None
+    if not task.run_after:
+        return None
+    # `astimezone` reads a naive time in the zone of the process, which Django sets to TIME_ZONE.
+    delay: timedelta = task.run_after.astimezone(UTC) - timezone.now().astimezone(UTC)
+    return delay
 
 
 def _on_setting_changed(*, setting: str, **_: object) -> None:
     if setting == "TASKS":
-        _on_commit.clear()
         while _definitions:
             _definitions.popitem()[1].jobs.close()
 
 
 # Django creates a backend for each thread, and those of one alias share these objects.
 _definitions: dict[str, Definitions] = {}
-_on_commit: dict[str, OnCommit] = {}
 setting_changed.connect(_on_setting_changed)

@@ -1,12 +1,14 @@
-"""Decides whether a task's send waits for a database transaction."""
+"""Delays the send of a task until the open database transactions have committed."""
 
-import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any, NamedTuple
 
 from django.core.exceptions import ImproperlyConfigured
-from django.db import DEFAULT_DB_ALIAS, connections
+from django.db import connections
+from django.db.transaction import TransactionManagementError
 
-_logger = logging.getLogger("tanda")
+from .._errors import TandaError
 
 
 class OnCommit:
@@ -19,33 +21,79 @@ class OnCommit:
                 f"use True, False or one of the databases {list(connections)}"
             )
         self._alias = alias
-        self._database = DEFAULT_DB_ALIAS if option is True else option
-        self._should_warn = option is None
+        self._databases = [it for it in connections if option in (None, True, it)]
 
-    def must_wait(self, name: str) -> bool:
-        """Return whether the task `name` needs `defer`. Warn once if the option is unset."""
-        if self._database:
-            return bool(connections[self._database].in_atomic_block)
-        if self._should_warn and any(
-            it.in_atomic_block for it in connections.all(initialized_only=True)
-        ):
-            self._should_warn = False
-            _logger.warning(
-                "the task %s was enqueued inside a transaction, so it can run before the commit "
-                "or after a rollback; set the option on_commit of TASKS[%r] to True, or to False "
-                "to send at once without this warning",
-                name,
-                self._alias,
-            )
-        return False
+    def open_transactions(self, task: str) -> list[Any]:
+        """Return the connections for whose commits the task must wait."""
+        selected = [connections[it] for it in self._databases]
+        for it in selected:
+            if not _has_autocommit(it):
+                raise TransactionManagementError(
+                    f"the task {task} cannot wait for a commit, because autocommit is off in the "
+                    f"database {it.alias!r}; set the option on_commit of TASKS[{self._alias!r}] to "
+                    "False, and enqueue after your commit"
+                )
+        return [it for it in selected if not all(b._from_testcase for b in it.atomic_blocks)]
 
-    def defer(self, what: str, send: Callable[[], object], on_sent: Callable[[], object]) -> None:
-        def after_commit() -> None:
-            try:
-                send()
-            except Exception:  # This log has no rate limit, because it is the task's only record.
-                _logger.exception("the send of %s failed after the commit; it may be lost", what)
-            else:
-                on_sent()
 
-        connections[self._database].on_commit(after_commit, robust=True)
+class DeferredSend:
+    """Runs at the last commit. A rollback discards a callback, so that the send never runs."""
+
+    def __init__(self, what: str, send: Callable[[], object]) -> None:
+        self._what = what
+        self._send = send
+        self._uncommitted: set[str] = set()
+        self.error: TandaError | None = None
+
+    def wait_for(self, transactions: Sequence[Any]) -> None:
+        for it in transactions:
+            self._uncommitted.add(it.alias)
+            it.on_commit(_Callback(self, it))
+            it.run_and_clear_commit_hooks = partial(_run_commit_hooks, it)
+
+    def on_commit(self, connection: Any) -> None:
+        if connection.alias not in self._uncommitted:
+            return
+        self._uncommitted.remove(connection.alias)
+        if self._uncommitted:
+            return
+        try:
+            self._send()
+        except Exception as error:
+            text = f"the transaction has committed, but the send of {self._what} failed: {error}"
+            self.error = TandaError(text)
+            self.error.outcome_unknown = getattr(error, "outcome_unknown", False)
+            self.error.__cause__ = error
+            if connection.in_atomic_block:  # A `TestCase` runs the callbacks by itself.
+                raise self.error from error
+
+
+class _Callback(NamedTuple):
+    send: DeferredSend
+    connection: Any
+
+    def __call__(self) -> None:
+        self.send.on_commit(self.connection)
+
+
+def _run_commit_hooks(connection: Any) -> None:
+    """Django drops the callbacks after one that raises, and has no hook that follows them all."""
+    sends = [it.send for _, it, _ in connection.run_on_commit if isinstance(it, _Callback)]
+    try:
+        type(connection).run_and_clear_commit_hooks(connection)
+    finally:
+        for it in sends:
+            it.on_commit(connection)
+        if errors := [it.error for it in sends if it.error]:
+            for other in errors[1:]:
+                errors[0].add_note(str(other))
+            raise errors[0]
+
+
+def _has_autocommit(connection: Any) -> bool:
+    """`get_autocommit` would connect, and is false in every atomic block."""
+    if connection.in_atomic_block:
+        return bool(connection.commit_on_exit)
+    if connection.connection is None:
+        return bool(connection.settings_dict["AUTOCOMMIT"])
+    return bool(connection.autocommit)

@@ -6,6 +6,7 @@ from datetime import datetime
 from os import getpid
 from socket import gethostname
 
+from django.conf import settings
 from django.tasks import Task, TaskContext, TaskResult, TaskResultStatus, signals
 from django.tasks.base import TaskError
 from django.tasks.exceptions import InvalidTask
@@ -60,11 +61,12 @@ def _started(task: Task, parameters: Parameters, job: Job) -> TaskResult:
         text = f"the job's payload and its header {HEADER} describe no call of {task.module_path}"
         raise PermanentError(f"{text}: {error!r}") from None
     now = timezone.now()
+    enqueued_at = job.delivery.enqueued_at
     return TaskResult(
         task=task,
         id=header.id if header and header.id else str(job.id),
         status=TaskResultStatus("RUNNING"),
-        enqueued_at=job.delivery.enqueued_at,
+        enqueued_at=enqueued_at if settings.USE_TZ else timezone.make_naive(enqueued_at),
         started_at=now,
         last_attempted_at=now,
         finished_at=None,

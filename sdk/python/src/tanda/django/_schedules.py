@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any
 
+from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.tasks.exceptions import InvalidTask
 from django.utils.json import normalize_json
@@ -47,9 +48,20 @@ def _entry(backend: TandaBackend, name: str, given: Mapping[str, Any]) -> Schedu
         raise TypeError(f"{given['task']} is not a task; decorate it with @task")
     if task.run_after:
         raise ValueError(f"{given['task']} has a run_after; remove it, because 'when' has the time")
+    _require_zone(given["when"])
     call = Call(normalize_json(given.get("args", [])), normalize_json(given.get("kwargs", {})))
     definition, fields = backend._definitions.prepare(task.using(backend=backend.alias), call)
     return definition.schedule_entry(name, given["when"], **fields)
+
+
+def _require_zone(when: object) -> None:
+    cron = Cron(when) if isinstance(when, str) else when
+    zone = settings.TIME_ZONE
+    if isinstance(cron, Cron) and not cron.time_zone and zone not in ("UTC", "Etc/UTC"):
+        raise ValueError(
+            f"its cron pattern has no time zone, and TIME_ZONE is not UTC; use "
+            f"Cron({cron.pattern!r}, {zone!r}) from tanda.jobs, or the zone 'UTC'"
+        )
 
 
 def _checked(given: object) -> Mapping[str, Any]:
