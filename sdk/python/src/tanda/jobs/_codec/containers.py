@@ -82,7 +82,7 @@ class Array(Codec):
 class Dictionary(Codec):
     json_types = frozenset({dict})
 
-    def __init__(self, name: str, kind: type, keys: Codec, values: Codec) -> None:
+    def __init__(self, name: str, kind: Any, keys: Codec, values: Codec) -> None:
         self.name = name
         self._kind = kind
         self._keys = keys
@@ -124,9 +124,10 @@ class Dictionary(Codec):
         return result
 
     def is_safe(self, sent: Any) -> bool:
-        if type(sent) is not self._kind or not self._safe_keys.issuperset(map(type, sent)):
+        if type(sent) is not self._kind:
             return False
-        return _are_safe(self._values, sent.values())
+        has_safe_keys = self._safe_keys.issuperset(map(type, sent))
+        return has_safe_keys and _are_safe(self._values, sent.values())
 
 
 class IntegerKey(Codec):
@@ -187,16 +188,16 @@ class Anything(Codec):
     def is_safe(self, sent: Any) -> bool:
         # This runs for most sends without annotations, so it avoids a call for each value.
         pending = [sent]
+        keys: list[object] = []
         for it in pending:
-            if (kind := type(it)) in JSON_SCALARS:
-                continue
-            if kind is list:
-                pending += it
-            elif kind is dict and _STRING.issuperset(map(type, it)):
+            if (kind := type(it)) is dict:
+                keys += it
                 pending += it.values()
-            else:
+            elif kind is list:
+                pending += it
+            elif kind not in JSON_SCALARS:
                 return False
-        return True
+        return _STRING.issuperset(map(type, keys))
 
 
 def _are_safe(codec: Codec, items: Iterable[object]) -> bool:

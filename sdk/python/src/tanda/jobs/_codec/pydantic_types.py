@@ -52,7 +52,8 @@ def fields_of(model: Any) -> dict[str, Any]:
 
 
 def to_plain(value: object) -> object:
-    return _adapter(value.__class__).dump_python(value, mode="json")
+    kind: type = type(value)
+    return _adapter(kind).dump_python(value, mode="json")
 
 
 def broken_rule(error: Any) -> str | None:

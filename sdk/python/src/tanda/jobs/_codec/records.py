@@ -41,12 +41,7 @@ class Fields(Codec):
         if type(plain) is not dict:
             raise self.mismatch(plain)
         result, failure, prefix = {}, None, memo.prefix
-        others = None if plain.keys() <= self.codecs.keys() else self._others(plain)
-        if others and not self.extra:
-            for name in others:
-                if prefix + name not in memo.former:
-                    raise UnknownField(name, prefix, self.name)
-        # An unknown field in a later value takes precedence: a newer worker may decode the job.
+        # An unknown field takes precedence over a mismatch, because a newer worker may decode it.
         for name, codec in self.codecs.items():
             if name not in plain:
                 if name in self.required:
@@ -60,9 +55,11 @@ class Fields(Codec):
                 except Mismatch as error:
                     failure = failure or error.under(f".{name}")
                 memo.prefix = prefix
+        if len(result) < len(plain):
+            result |= self._decode_others(plain, memo)
         if failure:
             raise failure
-        return result | self.extra.decode(others, memo) if others and self.extra else result
+        return result
 
     def cost(self, plain: Any, memo: Memo) -> float:
         if type(plain) is not dict or not self.required <= plain.keys():
@@ -95,6 +92,14 @@ class Fields(Codec):
         if type(sent) is not dict or not self.required <= sent.keys() <= self.codecs.keys():
             return False
         return all(self.codecs[name].is_safe(it) for name, it in sent.items())
+
+    def _decode_others(self, plain: dict[str, Any], memo: Memo) -> Any:
+        if self.extra:
+            return self.extra.decode(self._others(plain), memo)
+        for name in self._others(plain):
+            if memo.prefix + name not in memo.former:
+                raise UnknownField(name, memo.prefix, self.name)
+        return {}
 
     def _others(self, fields: dict[Any, Any]) -> dict[Any, Any]:
         return {name: it for name, it in fields.items() if name not in self.codecs}
