@@ -30,7 +30,8 @@ def test_an_asyncio_wait_ends_when_another_task_drains_the_fake() -> None:
     jobs = tanda.AsyncJobs()
 
     @jobs.define("a")
-    async def job(job: tanda.AsyncJob) -> None: ...
+    async def job(job: tanda.AsyncJob) -> None:
+        pass
 
     async def main(fake: AsyncFakeJobs) -> None:
         handle = (await job.options(track=True).send()).handle

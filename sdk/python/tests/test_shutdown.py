@@ -305,7 +305,8 @@ def run_jobs(peer: QueuePeer, _: list[object]) -> None:
 
 
 def run_async_jobs(peer: QueuePeer, _: list[object]) -> None:
-    async def handle(job: tanda.AsyncJob) -> None: ...
+    async def handle(job: tanda.AsyncJob) -> None:
+        pass
 
     async def main() -> None:
         async with tanda.AsyncJobs(f"http://{peer.address}") as jobs:
