@@ -276,7 +276,7 @@ fn drop_head_keeps_the_newest_messages_of_every_kind_of_backlog() {
         assert_eq!(b.held("jobs.dlq"), (2_900, 0), "{kind}");
         for (n, is_kept) in [(2_899, false), (2_900, true), (5_899, true)] {
             assert_eq!(
-                b.status(n) != MessageStatus::DeadLettered,
+                !matches!(b.status(n), MessageStatus::DeadLettered { .. }),
                 is_kept,
                 "{kind}: {n}"
             );

@@ -272,7 +272,10 @@ fn new_message(
     let fairness_key = random
         .percent(75)
         .then(|| format!("tenant-{}", random.below(5)));
-    let idempotency_key = random.percent(50).then(|| format!("key-{tag}"));
+    // Only a named job's key is checked before its script has found the tenant.
+    let prefix = if draw.script.parks { "1:j:0::" } else { "" };
+    let has_key = random.percent(50) && draw.dedup == Dedup::Producer;
+    let idempotency_key = has_key.then(|| format!("{prefix}key-{tag}"));
     let mut payload = format!("message {tag} ").into_bytes();
     let filler = match random.below(100) {
         0 => random.length(100_000),

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use tanda_model::manage::browse::{MessageState, Peeked};
-use tanda_model::settings::{Setting, SettingValue};
+use tanda_model::settings::{QueueType, Setting, SettingValue};
 use tanda_model::{KeyKind, MessageId, PublishError, PublishResult};
 
 use super::losses::Losses;
@@ -108,7 +108,7 @@ impl Keys {
             format!("{new:?} is dropped as a duplicate of {old:?}")
         })?;
         let mut parts = new.dedup.iter().flatten();
-        let is_resend = parts.any(|it| it.0.kind == KeyKind::IdempotencyKey);
+        let is_resend = parts.any(|it| it.0.0 == KeyKind::IdempotencyKey);
         // A later message of the same batch may have replaced the old one.
         let was_replaced = publish.is_single && publish.losses.replaced.contains(&old.message.tag);
         ensure(is_resend || !was_replaced, LATEST, || {
@@ -182,8 +182,14 @@ impl Keyed {
         .into_iter()
         .any(|it| queue.is_waiting(it));
         let ordering = ordering_parts(|it| queue.effective(it)).filter(|_| !is_pending);
+        let definition = &queue.settings.definition;
+        let is_of_fila =
+            definition.queue_type == QueueType::Fila && !definition.separates_tenants();
+        let by_default = message
+            .default_key(definition)
+            .filter(|_| dedup.is_none() || !is_of_fila);
         Self {
-            dedup: (dedup.and_then(|it| message.key(&it))).or_else(|| message.default_key()),
+            dedup: dedup.and_then(|it| message.key(&it)).or(by_default),
             group: ordering.and_then(|it| message.key(&it)),
             message,
         }

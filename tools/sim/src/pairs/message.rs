@@ -2,7 +2,7 @@
 
 use tanda_model::manage::schedules::{RunSchedule, SetSchedule};
 use tanda_model::schedule::{CATCH_UP_MS_DEFAULT, Rule, ScheduleSpec, ScheduledMessage};
-use tanda_model::settings::Setting;
+use tanda_model::settings::{QueueDefinition, Setting};
 use tanda_model::{
     Event, Form, KeyKind, KeyPart, Millis, PublishBatch, PublishItem, PublishResult, PublishTarget,
     QueueEvent, QueueRequest, VhostId,
@@ -31,7 +31,7 @@ pub(super) struct Message {
 }
 
 /// The parts of a key, each with its value.
-pub(super) type Key = Vec<(KeyPart, String)>;
+pub(super) type Key = Vec<((KeyKind, Option<String>), String)>;
 
 impl Message {
     pub(super) fn draw(random: &mut Random, tag: u64, now: Millis, queue: &Listing) -> Self {
@@ -69,21 +69,21 @@ impl Message {
             KeyKind::Payload => Some(self.payload.clone()),
             KeyKind::AllHeaders => Some(format!("{:?}", self.headers)),
         };
-        let values = parts.iter().map(|it| Some((it.clone(), value(it)?)));
+        let values = parts
+            .iter()
+            .map(|it| Some(((it.kind, it.header_name().map(str::to_owned)), value(it)?)));
         values.collect()
     }
 
     /// The deduplication key in a queue without a `dedup-key` that the message has.
-    pub(super) fn default_key(&self) -> Option<Key> {
+    pub(super) fn default_key(&self, queue: &QueueDefinition) -> Option<Key> {
         let part = |kind| KeyPart {
             kind,
             name: String::new(),
         };
-        let tenant = (part(KeyKind::FairnessKey), self.tenant.clone());
-        Some(vec![
-            tenant,
-            (part(KeyKind::IdempotencyKey), self.idempotency_key.clone()?),
-        ])
+        let parts = [KeyKind::FairnessKey, KeyKind::IdempotencyKey].map(part);
+        let has_tenant = queue.separates_tenants() && !self.tenant.is_empty();
+        self.key(parts.get(usize::from(!has_tenant)..)?)
     }
 
     /// The values of a deduplication key that other messages can have too, apart from the tenant.
