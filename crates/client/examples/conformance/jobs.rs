@@ -244,17 +244,14 @@ impl Client {
 impl State {
     fn define<A: JobArgs>(&mut self, command: Arguments<'_>) -> Result<Definition<A>, Failure> {
         let leak = |text: &str| &*text.to_owned().leak();
-        let former_names: Vec<_> = command
-            .texts("former_names")
-            .into_iter()
-            .map(leak)
-            .collect();
+        let texts = |name| &*Vec::from_iter(command.texts(name).into_iter().map(leak)).leak();
         let backoff = command.get("backoff");
         let backoff = backoff
             .duration("initial_ms")
             .zip(backoff.duration("max_ms"));
         let definition = Definition::new(leak(command.text("name")))
-            .former_names(former_names.leak())
+            .former_names(texts("former_names"))
+            .former_arguments(texts("former_arguments"))
             .with(command.optional_text("queue").map(leak), Definition::queue)
             .with(command.number("attempts"), Definition::attempts)
             .with(command.duration("timeout_ms"), Definition::timeout)

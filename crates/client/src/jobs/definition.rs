@@ -18,15 +18,15 @@ use super::{Batch, NewJob};
 ///
 /// ```
 /// # use tanda_client::jobs::Definition;
-/// # #[derive(serde::Serialize)] struct Resize { width: u32 }
+/// # #[derive(serde::Serialize, serde::Deserialize)] struct Resize { width: u32 }
 /// const RESIZE: Definition<Resize> = Definition::new("resize");
 /// let job = RESIZE.job(&Resize { width: 200 });
 /// ```
 ///
 /// ```compile_fail,E0308
 /// # use tanda_client::jobs::Definition;
-/// # #[derive(serde::Serialize)] struct Resize { width: u32 }
-/// # #[derive(serde::Serialize)] struct Crop { width: u32 }
+/// # #[derive(serde::Serialize, serde::Deserialize)] struct Resize { width: u32 }
+/// # #[derive(serde::Serialize, serde::Deserialize)] struct Crop { width: u32 }
 /// const RESIZE: Definition<Resize> = Definition::new("resize");
 /// let job = RESIZE.job(&Crop { width: 200 });
 /// ```
@@ -43,6 +43,7 @@ pub(super) struct Spec {
     pub(super) name: &'static str,
     pub(super) queue: &'static str,
     former_names: &'static [&'static str],
+    pub(super) former_arguments: &'static [&'static str],
     pub(super) attempts: Option<u32>,
     /// The initial delay and the maximum.
     pub(super) backoff: Option<(Duration, Duration)>,
@@ -56,6 +57,7 @@ impl<A> Definition<A> {
             name,
             queue: "jobs",
             former_names: &[],
+            former_arguments: &[],
             attempts: None,
             backoff: None,
             timeout: None,
@@ -100,6 +102,13 @@ impl<A> Definition<A> {
         self
     }
 
+    /// Lets workers ignore these arguments, or nested fields such as `address.zip`. A job with any
+    /// other that `A` lacks waits for a newer worker.
+    pub const fn former_arguments(mut self, paths: &'static [&'static str]) -> Self {
+        self.spec.former_arguments = paths;
+        self
+    }
+
     /// Runs the jobs with the same tenant and key one at a time. Of those that are sent while one
     /// is ready, running or retrying, only the latest runs next.
     ///
@@ -109,25 +118,26 @@ impl<A> Definition<A> {
         self
     }
 
-    /// Decodes the arguments of each job in the sender, and refuses the job unless the result
-    /// equals them. Use it for a type that may not survive JSON, such as one with an untagged
-    /// enum, a nested `Option`, a skipped field or its own `Deserialize`.
+    /// Also compares the arguments of each send with their decoded form by `==`. That finds the
+    /// changes that `Serialize` does not show: a skipped field, or a variant of an untagged enum
+    /// that has the same fields as an earlier one.
     pub const fn verify(mut self) -> Self
     where
-        A: Serialize + DeserializeOwned + PartialEq,
+        A: PartialEq,
     {
-        self.verify = Some(arguments::verify);
+        self.verify = Some(A::eq);
         self
     }
 
     /// Encodes the arguments of one job. The call that takes the job reports an encoding error,
-    /// such as a NaN or an infinity, which JSON would turn into `null`.
+    /// or that the handler would get another value, as for a NaN or `Some(None)`.
     pub fn job(self, args: &A) -> NewJob
     where
-        A: Serialize,
+        A: Serialize + DeserializeOwned,
     {
         let unique_key = self.unique.map(|key| key(args));
-        NewJob::new(self.spec, arguments::encode(args, self.verify), unique_key)
+        let payload = arguments::encode(args, self.spec.former_arguments, self.verify);
+        NewJob::new(self.spec, payload, unique_key)
     }
 
     /// Creates an empty batch in this definition's queue.

@@ -7,7 +7,8 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
 
-use super::arguments::decode;
+use super::arguments::{DecodeError, decode};
+use super::client::Backend;
 use super::definition::Spec;
 use super::job::CURRENT;
 use super::message::NAME_HEADER;
@@ -17,7 +18,7 @@ use crate::policy::{exponential_ms, random};
 use crate::worker::Retry;
 use crate::{Delivery, HandlerError, PermanentError};
 
-/// During a deployment, a newer worker should get a job whose name this one does not know.
+/// During a deployment, a newer worker should get a job that this one does not know.
 const UNKNOWN_DELAY_MS_MIN: u64 = 8_000;
 const UNKNOWN_JITTER_MS: u64 = 4_000;
 
@@ -40,11 +41,16 @@ impl Handler {
         A: DeserializeOwned,
         F: Future<Output = Result<(), HandlerError>> + Send + 'static,
     {
+        let former = definition.spec.former_arguments;
         let call = move |run: JobRun| -> Result<Running, PermanentError> {
-            let args = decode(run.delivery.payload()).map_err(|problem| {
-                PermanentError::new(format!("cannot decode the job {:?}: {problem}", run.name))
-            })?;
-            Ok(Box::pin(handler(Job { args, run })))
+            match decode(run.delivery.payload(), former) {
+                Ok(args) => Ok(Box::pin(handler(Job { args, run }))),
+                Err(DecodeError::Unknown(path)) => Ok(Box::pin(postpone_argument(run, path))),
+                Err(DecodeError::Invalid(problem)) => Err(PermanentError::new(format!(
+                    "cannot decode the job {:?}: {problem}",
+                    run.name
+                ))),
+            }
         };
         Self {
             spec: definition.spec,
@@ -116,10 +122,24 @@ impl Dispatcher {
             Some(name) => format!("the worker has no handler for the job {name:?}"),
             None => format!("the message has no header {NAME_HEADER} with a job's name"),
         };
-        let (queue, id) = (delivery.queue(), delivery.id());
-        let detail = format!("queue {queue:?}, message {id}: {reason}");
-        self.jobs.0.log.write("postponing an unknown job", detail);
-        let delay = Duration::from_millis(UNKNOWN_DELAY_MS_MIN + random() % UNKNOWN_JITTER_MS);
-        Ok(delivery.postpone(delay, &reason).await?)
+        postpone(&self.jobs, delivery, &reason).await
     }
+}
+
+async fn postpone_argument(run: JobRun, path: String) -> Result<(), HandlerError> {
+    let name = run.name;
+    let reason = format!("the worker does not know the argument {path:?} of the job {name:?}");
+    match run.jobs.0.backend {
+        Backend::Broker(_) => postpone(&run.jobs, &run.delivery, &reason).await,
+        // The fake has no newer worker.
+        Backend::Fake(_) => Err(reason.into()),
+    }
+}
+
+async fn postpone(jobs: &Jobs, delivery: &Delivery, reason: &str) -> Result<(), HandlerError> {
+    let (queue, id) = (delivery.queue(), delivery.id());
+    let detail = format!("queue {queue:?}, message {id}: {reason}");
+    jobs.0.log.write("postponing an unknown job", detail);
+    let delay = Duration::from_millis(UNKNOWN_DELAY_MS_MIN + random() % UNKNOWN_JITTER_MS);
+    Ok(delivery.postpone(delay, reason).await?)
 }

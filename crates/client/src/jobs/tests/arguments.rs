@@ -1,7 +1,8 @@
 //! A handler gets the arguments that were sent, or an error names the argument.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap, HashSet};
 
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::*;
@@ -12,12 +13,15 @@ struct Args<T> {
     value: T,
 }
 
-fn encode<T: Serialize>(definition: Definition<Args<T>>, value: T) -> Result<String, String> {
+fn encode<T: Serialize + DeserializeOwned>(
+    definition: Definition<Args<T>>,
+    value: T,
+) -> Result<String, String> {
     let message = definition.job(&Args { first: None, value }).message();
     message.map(|it| it.payload).map_err(|it| it.to_string())
 }
 
-fn plain<T: Serialize>(value: T) -> Result<String, String> {
+fn plain<T: Serialize + DeserializeOwned>(value: T) -> Result<String, String> {
     encode(Definition::new("a"), value)
 }
 
@@ -29,7 +33,7 @@ fn assert_refused(result: Result<String, String>, parts: &[&str]) {
 
 #[test]
 fn a_float_that_json_lacks_is_refused() {
-    #[derive(Serialize)]
+    #[derive(Serialize, Deserialize)]
     enum Shape {
         Circle { radius: f32 },
         Point(f64, f64),
@@ -43,16 +47,59 @@ fn a_float_that_json_lacks_is_refused() {
 }
 
 #[test]
-fn only_verify_refuses_a_some_that_would_arrive_as_none() {
-    // The type's own `Deserialize` may restore it.
-    plain(Some(Value::Null)).unwrap();
-    let verified = encode(Definition::new("a").verify(), Some(None::<u8>));
-    assert_refused(verified, &["another value"]);
+fn a_some_that_would_arrive_as_none_is_refused() {
+    assert_refused(plain(Some(Value::Null)), &["another value"]);
+    assert_refused(plain(Some(None::<u8>)), &["another value"]);
+    assert_refused(plain([Some(())]), &["another value"]);
+}
+
+#[test]
+fn the_order_of_a_set_or_map_does_not_matter() {
+    plain((0..100).collect::<HashSet<u8>>()).unwrap();
+    plain((0..100).zip(1..).collect::<HashMap<u8, u8>>()).unwrap();
+}
+
+#[tokio::test]
+async fn a_job_with_an_unknown_argument_does_not_run() {
+    #[derive(Deserialize)]
+    struct Book {
+        cover: Option<Page>,
+    }
+
+    type Shelves = Args<BTreeMap<String, Vec<Book>>>;
+    const OLD: Definition<Shelves> =
+        Definition::new("a").former_arguments(&["gone", "value.cover.gone"]);
+    let fake = Jobs::builder().fake();
+    let worker = fake.jobs().worker().handle(OLD, |job| async move {
+        assert_eq!(job.args.value["secret"][0].cover, Some(page(1)));
+        Ok(())
+    });
+    let with_book = |book| json!({"gone": 1, "value": {"secret": [book]}});
+    for (payload, unknown) in [
+        (with_book(json!({"cover": {"number": 1, "gone": 1}})), None),
+        (json!({"value": {}, "cents": 1, "more": 1}), Some("cents")),
+        (json!({"renamed": {}}), Some("renamed")),
+        (with_book(json!({"gone": 1})), Some("value.gone")),
+        (with_book(json!({"cover": {"a": 1}})), Some("value.cover.a")),
+    ] {
+        let mut message = Definition::new("a").job(&page(1)).message().unwrap();
+        message.payload = payload.to_string();
+        fake.jobs().send_message(message).await.unwrap();
+        let reason = fake.drain(&worker).await.err().map(|it| it.to_string());
+        let expected =
+            |it| format!(r#"the worker does not know the argument "{it}" of the job "a""#);
+        assert_eq!(reason, unknown.map(expected));
+    }
 }
 
 #[test]
 fn other_nulls_are_sent() {
-    let value = (Some([None::<u8>]), Some(Ok::<_, u8>(())), u128::MAX, "null");
+    let value = (
+        Some([None::<u8>]),
+        Some(Ok::<_, u8>(())),
+        u128::MAX,
+        "null".to_owned(),
+    );
     let expected = format!(r#"[[null],{{"Ok":null}},{},"null"]"#, u128::MAX);
     assert!(plain(value).unwrap().contains(&expected));
 }
@@ -63,7 +110,7 @@ fn an_encoding_error_names_the_argument() {
 }
 
 #[test]
-fn verify_refuses_what_decodes_as_another_value_or_not_at_all() {
+fn what_decodes_as_another_value_or_not_at_all_is_refused() {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     #[serde(untagged)]
     enum Change {
@@ -77,15 +124,15 @@ fn verify_refuses_what_decodes_as_another_value_or_not_at_all() {
     verified(Change::Grant { user: 7 }).unwrap();
     assert_refused(verified(Change::Revoke { user: 7 }), &["another value"]);
     let limit = Change::Limit { user: 7, days: 1 };
-    assert_refused(verified(limit), &["\"value\"", "another value"]);
+    assert_refused(plain(limit), &["\"value\"", "another value"]);
     let large = Change::Large { number: u128::MAX };
-    assert_refused(verified(large), &["\"value\"", "could not decode"]);
+    assert_refused(plain(large), &["\"value\"", "could not decode"]);
     let not_finite = encode(Definition::new("a").verify(), Some(f64::NAN));
     assert_refused(not_finite, &["\"value\"", "NaN"]);
 }
 
 #[test]
-fn verify_accepts_a_some_of_none_that_its_type_decodes() {
+fn a_some_of_none_that_its_type_decodes_is_sent() {
     #[derive(PartialEq, Serialize, Deserialize)]
     struct Patch {
         #[serde(
