@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"reflect"
 	"strings"
 	"sync/atomic"
@@ -12,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"tanda.invalid/tanda/internal/filawire"
-	"tanda.invalid/tanda/internal/jsonfield"
+	"tanda.invalid/tanda/internal/jsontype"
 	"tanda.invalid/tanda/internal/link"
 )
 
@@ -71,11 +70,7 @@ func (d *Delivery) JSON(v any) error {
 	case !json.Valid(d.Payload):
 		return &permanentError{problem, err}
 	}
-	target := reflect.TypeOf(v).Elem()
-	text := fmt.Sprintf("the payload does not fit the type %v", target)
-	if field, fieldType := jsonfield.Undecodable(target, d.Payload); field != "" {
-		text += fmt.Sprintf(": the field %q needs %v", field, fieldType)
-	}
+	text := jsontype.Mismatch(reflect.TypeOf(v).Elem(), d.Payload, json.DefaultOptionsV1())
 	return &permanentError{text, err}
 }
 

@@ -2,28 +2,53 @@ package jobs
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"errors"
 	"fmt"
+	"reflect"
 
 	"tanda.invalid/tanda/fila"
-	"tanda.invalid/tanda/internal/jsonfield"
+	"tanda.invalid/tanda/internal/jsontype"
 )
 
-func encode[Args any](queue string, args Args) (fila.Message, error) {
-	m, err := fila.JSON(queue, args)
-	if err == nil {
-		err = checkArgs(m.Payload, &args)
-	} else if field := jsonfield.Unencodable(args); field != "" {
-		err = fmt.Errorf("the field %q has no JSON form: %w", field, err)
-	}
-	return m, err
+var withoutUnknown = json.JoinOptions(jsontype.Options, json.RejectUnknownMembers(true))
+
+// unknownArgument is the error for a job that needs a newer worker. The broker parses its text.
+type unknownArgument struct{ path, job string }
+
+func (e *unknownArgument) Error() string {
+	return fmt.Sprintf("the worker does not know the argument %q of the job %q", e.path, e.job)
 }
 
-// decode returns a permanent error if the payload does not fit.
-func decode[Args any](d *fila.Delivery, args *Args) error {
-	if err := d.JSON(args); err != nil {
-		return err
+func encode[Args any](queue string, args Args) (fila.Message, error) {
+	value := any(args)
+	payload, err := json.Marshal(value, jsontype.Options)
+	if err != nil {
+		return fila.Message{}, jsontype.MarshalError(value, jsontype.Options)
+	} else if err := jsontype.Loss(value); err != nil {
+		return fila.Message{}, err
 	}
-	return fila.Permanent(checkArgs(d.Payload, args))
+	headers := map[string]string{"content-type": "application/json"}
+	return fila.Message{Queue: queue, Headers: headers, Payload: payload}, checkArgs(payload, &args)
+}
+
+// decode returns an [*unknownArgument], or a permanent error if the payload does not fit.
+func decode[Args any](p *policy, payload []byte, args *Args) error {
+	if json.Unmarshal(payload, args, withoutUnknown) == nil {
+		return fila.Permanent(checkArgs(payload, args))
+	} else if !jsontext.Value(payload).IsValid(jsontext.AllowDuplicateNames(true)) {
+		return fila.Permanent(errors.New("the payload is not valid JSON in UTF-8"))
+	}
+	*args = *new(Args)
+	err := json.Unmarshal(payload, args, jsontype.Options)
+	t := reflect.TypeFor[Args]()
+	if path, found := jsontype.Unknown(t, payload, p.formerArguments); found {
+		return &unknownArgument{path, p.name}
+	} else if err != nil {
+		return fila.Permanent(errors.New(jsontype.Mismatch(t, payload, jsontype.Options)))
+	}
+	return fila.Permanent(checkArgs(payload, args))
 }
 
 type validator interface{ Validate() error }

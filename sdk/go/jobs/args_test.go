@@ -41,7 +41,7 @@ func TestAPayloadThatDoesNotFitNamesTheFieldButNoValue(t *testing.T) {
 		`{"by_name":{"777":{"price":"777"}}}`:    `the field "by_name.price" needs float64`,
 		`[777]`:                                  ``,
 	} {
-		err := decode(&fila.Delivery{Payload: []byte(payload)}, new(order))
+		err := decode(new(policy), []byte(payload), new(order))
 		want = strings.TrimSuffix("the payload does not fit the type jobs.order: "+want, ": ")
 		if !errors.Is(err, fila.ErrPermanent) || err.Error() != want {
 			t.Errorf("%s: %v", payload, err)
@@ -55,8 +55,10 @@ func TestArgumentsThatCannotBeEncodedNameTheJobAndTheField(t *testing.T) {
 	for field, args := range map[string]*order{
 		`"lines.price"`:   {Lines: []line{{}, {Price: math.NaN()}}},
 		`"by_name.price"`: {ByName: map[string]line{"x": {Price: math.Inf(1)}}},
-		`"extra.price"`:   {Extra: line{Price: math.NaN()}},
+		`"extra"`:         {Extra: line{Price: math.NaN()}},
 		`"Created"`:       {Audit: Audit{time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)}},
+		`"by_name"`:       {ByName: map[string]line{"\xff": {}}},
+		`"next.extra"`:    {Next: &order{Extra: "\xff"}},
 		`"next.next`:      cycle,
 	} {
 		err := trySend(NewFake(), args)

@@ -163,7 +163,11 @@ func (d *Definition[Args]) Handle(worker *Worker, handler func(context.Context, 
 	}
 	worker.add(&d.policy, func(ctx context.Context, run *Run) error {
 		job := &Job[Args]{Run: *run}
-		if err := decode(run.Delivery, &job.Args); err != nil {
+		err := decode(&d.policy, run.Delivery.Payload, &job.Args)
+		if _, ok := err.(*unknownArgument); ok {
+			worker.client.warnOfPostponement(run.Delivery, err)
+			return postponeUnknown(err)
+		} else if err != nil {
 			return err
 		}
 		return handler(ctx, job)
@@ -189,7 +193,7 @@ func (d *Definition[Args]) Sent(fake *Fake) (sent []Job[Args]) {
 	for _, m := range fake.Messages() {
 		if m.Queue == d.queue && m.Headers[NameHeader] == d.name {
 			job := Job[Args]{Name: d.name, Tenant: m.FairnessKey, Delivery: delivery(m)}
-			if err := decode(job.Delivery, &job.Args); err != nil {
+			if err := decode(&d.policy, m.Payload, &job.Args); err != nil {
 				panic(fmt.Errorf("jobs: no worker could run the job %q: %w", d.name, err))
 			}
 			sent = append(sent, job)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"tanda.invalid/tanda/fila"
 	"tanda.invalid/tanda/manage"
 )
 
@@ -43,7 +42,7 @@ func list[Args any](
 			if state == Waiting && stateInQueue(&m.Message) != Waiting {
 				continue
 			}
-			if found = append(found, newListed[Args](m)); len(found) == limit {
+			if found = append(found, newListed[Args](p, m)); len(found) == limit {
 				return found, nil
 			}
 		}
@@ -68,12 +67,12 @@ func queueToList(ctx context.Context, c *Client, queue string, state State) (str
 	return deadLetters, err
 }
 
-func newListed[Args any](m manage.PeekedMessage) Listed[Args] {
+func newListed[Args any](p *policy, m manage.PeekedMessage) Listed[Args] {
 	job := Listed[Args]{ID: m.ID, Tenant: m.FairnessKey, Message: m.Message}
 	if m.Truncated {
 		job.ArgsErr = fmt.Errorf("a list omits arguments above %d bytes", maxListedPayload)
 	} else {
-		job.ArgsErr = decode(&fila.Delivery{Payload: m.Payload}, &job.Args)
+		job.ArgsErr = decode(p, m.Payload, &job.Args)
 	}
 	return job
 }

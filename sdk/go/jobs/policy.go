@@ -33,10 +33,16 @@ func FormerNames(names ...string) Option {
 	return func(p *policy) { p.formerNames = append(p.formerNames, names...) }
 }
 
+// FormerArguments lets workers ignore these arguments, or nested fields such as "address.zip", by
+// their names in JSON. A job with any other that the type lacks waits for a newer worker.
+func FormerArguments(paths ...string) Option {
+	return func(p *policy) { p.formerArguments = append(p.formerArguments, paths...) }
+}
+
 // policy is the part of a definition that does not depend on the type of its arguments.
 type policy struct {
 	name, queue                  string
-	formerNames                  []string
+	formerNames, formerArguments []string
 	attempts                     int // 0 leaves the limit to the queue.
 	backoffInitial, backoffLimit time.Duration
 	timeout                      time.Duration // 0 leaves the limit to the worker.

@@ -64,9 +64,8 @@ func (r *router) handle(ctx context.Context, d *fila.Delivery) (result error) {
 	name := d.Headers[NameHeader]
 	route, ok := r.routes[name]
 	if !ok {
-		// During a deployment, a newer worker may know the name.
 		r.log.Warn("postponing a job without a handler", "job", name, "queue", d.Queue, "id", d.ID)
-		return fila.Postpone(8*time.Second+rand.N(4*time.Second), noHandler(name))
+		return postponeUnknown(noHandler(name))
 	}
 	attempt := int(d.Attempt)
 	if route.attempts > 0 && attempt > route.attempts {
@@ -93,6 +92,18 @@ func (r route) run(ctx context.Context, d *fila.Delivery, maxAttempts int) error
 	run.IsLast = r.attempts > 0 && run.Attempt >= r.attempts ||
 		maxAttempts > 0 && run.Attempt >= maxAttempts
 	return r.handle(context.WithValue(ctx, runKey{}, run), run)
+}
+
+// postponeUnknown leaves a job to the newer workers of a deployment.
+func postponeUnknown(reason error) error {
+	return fila.Postpone(8*time.Second+rand.N(4*time.Second), reason)
+}
+
+func (c *Client) warnOfPostponement(d *fila.Delivery, reason error) {
+	if c.broker != nil {
+		c.broker.log.Warn("postponing a job with an unknown argument",
+			"queue", d.Queue, "id", d.ID, "reason", reason)
+	}
 }
 
 func noHandler(name string) error {

@@ -77,6 +77,7 @@ var jobsCommands = map[string]command{
 		options := []jobs.Option{
 			jobs.Queue(a.string("queue")), jobs.Attempts(a.int("attempts")),
 			jobs.FormerNames(a.strings("former_names")...), jobs.Timeout(a.ms("timeout_ms")),
+			jobs.FormerArguments(a.strings("former_arguments")...),
 			jobs.Backoff(backoff.ms("initial_ms"), backoff.ms("max_ms")),
 		}
 		if a.bool("typed") {
