@@ -14,9 +14,15 @@ const schema = {
   },
 };
 
-/** Only `time` needs a conversion, because the other arguments of a typed job are JSON values. */
+/** Only `time` needs a conversion. The scenarios also send a wrong `integer` and `record`. */
 const typedSchema = {
-  "~standard": { validate: (args) => ({ value: { ...args, time: new Date(args.time) } }) },
+  "~standard": {
+    validate: (args) => {
+      const { integer, record, time } = args;
+      const value = { ...args, record: { name: record.name }, time: new Date(time) };
+      return typeof integer === "number" ? { value } : { issues: [{ message: "no number" }] };
+    },
+  },
 };
 
 const toNative = (job, args) =>

@@ -1,24 +1,36 @@
-// A handler gets the arguments that were sent, or the sender or the worker reports the difference.
+// A handler gets the arguments that were sent, or the send fails, or the job does not run.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as fc from "fast-check";
 import { defineJob } from "tanda-client";
 import { TestJobs } from "tanda-client/testing";
+import { z } from "zod";
+import { deliver } from "./deliver.js";
 
 const RUNS = { seed: 20_270_104, numRuns: 500 };
 const echo = defineJob("echo");
 
-/** Returns the arguments of each run, and the log. */
-async function deliver(...payloads) {
-  const [received, lines] = [[], []];
-  const jobs = new TestJobs({ log: (line) => lines.push(line) });
-  for (const payload of payloads) await jobs.sendMessage({ ...echo.message({}), payload });
-  await jobs.drain([echo.handle((args) => void received.push(args))]);
-  return { received, lines };
+async function roundTrip(args, job = echo) {
+  const { received, error } = await deliver(job, job.message(args).payload);
+  assert.ifError(error);
+  return received;
 }
 
-const roundTrip = async (args) => (await deliver(echo.message(args).payload)).received[0];
+class Money {
+  currency = "EUR";
+  #cents = 500;
+  cents() {
+    return this.#cents;
+  }
+}
+class Price extends Money {}
+class Square {
+  side = 2;
+  get area() {
+    return this.side ** 2;
+  }
+}
 
 const cycle = { next: {} };
 cycle.next.back = cycle;
@@ -27,6 +39,8 @@ const LOSSY = [
   ...[new Set([1]), new Map([[1, 2]]), new WeakMap(), Promise.resolve(1), new Date(NaN)],
   ...[/a/, Object.assign(new Error("a"), { code: 1 }), new Uint8Array(1), new ArrayBuffer(1)],
   ...[[1].values(), new URLSearchParams("a=1"), new Blob(["a"]), { toJSON: () => new Set() }],
+  ...[new Date(0), Buffer.from("a"), new URL("a:b"), new Money(), new Price(), new Square()],
+  ...[2n ** 64n, { toJSON: () => 1 }],
 ];
 
 test("a refusal names the job and the argument's path", async () => {
@@ -50,22 +64,42 @@ test("a refusal names the job and the argument's path", async () => {
   }
 });
 
-test("a value that has a JSON form is accepted", async (t) => {
+test("public data and Temporal's values need no schema", async () => {
   class Point {
     x = 1;
     get [Symbol.toStringTag]() {
       return "Point";
     }
   }
-  BigInt.prototype.toJSON = function () {
-    return `${this}`;
-  };
-  t.after(() => delete BigInt.prototype.toJSON);
   const shared = { a: 1 };
-  const tags = Object.assign(new Set([1]), { toJSON: () => [1] });
-  const args = { at: new Date(0), no: undefined, twice: [shared, shared], tags, id: 7n };
-  Object.assign(args, { url: new URL("a:b"), point: new Point(), boxed: Object("a"), zero: -0 });
+  const args = { no: undefined, twice: [shared, shared], point: new Point(), boxed: Object("a") };
+  Object.assign(args, { at: Temporal.Now.instant(), day: Temporal.Now.plainDateISO(), zero: -0 });
   assert.deepEqual(await roundTrip(args), JSON.parse(JSON.stringify(args)));
+});
+
+test("a zoned time travels as RFC 3339, and keeps its instant", async () => {
+  for (const [time, text] of [
+    ["2030-07-01T09:00:00.5[Europe/Paris][u-ca=hebrew]", "2030-07-01T09:00:00.5+02:00"],
+    ["1900-01-01T00:09:21[Europe/Paris]", "1900-01-01T00:00:00+00:00"],
+  ]) {
+    assert.deepEqual(await roundTrip({ at: [Temporal.ZonedDateTime.from(time)] }), { at: [text] });
+  }
+});
+
+test("a schema must restore each value that JSON changes", async () => {
+  const withSchema = (value) => defineJob("echo", { schema: z.object({ value }) });
+  const buffer = z.any().transform((it) => Buffer.from(it));
+  for (const [value, schema] of [
+    [new Date(0), z.coerce.date()],
+    [Buffer.from("a"), buffer],
+    [new Square(), z.any().transform((it) => Object.assign(new Square(), it))],
+    [[7n, -(2n ** 64n)], z.array(z.bigint())],
+  ]) {
+    assert.deepEqual(await roundTrip({ value }, withSchema(schema)), { value });
+    const lax = withSchema(z.any());
+    assert.throws(() => lax.message({ value }), /invalid: value.* JSON would change/);
+    await assert.rejects(new TestJobs().send(lax, { value }), /JSON would change/);
+  }
 });
 
 test("any value arrives equal, or is refused", async () => {
@@ -79,20 +113,18 @@ test("any value arrives equal, or is refused", async () => {
   await fc.assert(arrives, RUNS);
 });
 
-/** Applies the documented changes: a date becomes text, and an undefined property is omitted. */
+/** An undefined property is omitted, and -0 equals 0. */
 function expected(value) {
-  if (value instanceof Date) return value.toISOString();
   if (Array.isArray(value)) return Array.from(value, expected);
   if (Object.prototype.toString.call(value) !== "[object Object]") return value === 0 ? 0 : value;
   const entries = Object.entries(value).filter(([, it]) => it !== undefined);
   return Object.fromEntries(entries.map(([key, it]) => [key, expected(it)]));
 }
 
-test("any JSON value arrives equal, and without a warning", async () => {
+test("any JSON value arrives equal", async () => {
   const values = fc.oneof(fc.jsonValue({ stringUnit: "binary" }), fc.bigInt().map(Number));
   const arrives = fc.asyncProperty(values, async (value) => {
-    const delivered = await deliver(echo.message({ value }).payload);
-    assert.deepEqual(delivered, { received: [expected({ value })], lines: [] });
+    assert.deepEqual(await roundTrip({ value }), expected({ value }));
   });
   await fc.assert(arrives, RUNS);
 });
@@ -107,30 +139,44 @@ test("a value that JSON would change is refused at any depth", () => {
   fc.assert(isRefused, RUNS);
 });
 
-test("an integer of another language arrives equal, or is reported", async () => {
-  const integers = fc.integer({ min: 50, max: 70 }).chain((bits) => {
-    const max = 2n ** BigInt(bits);
-    return fc.bigInt(-max, max);
-  });
-  const arrives = fc.asyncProperty(integers, async (id) => {
-    const { received, lines } = await deliver(`{"text": "[${id}]", "ids": [0.5, ${id}]}`);
-    const number = received[0].ids[1];
-    const isEqual = BigInt(number) === id || `${number}` === `${id}`;
-    assert.equal(lines.length, isEqual ? 0 : 1);
-    if (!isEqual) assert.match(lines[0], /"echo".* ids\[1\]/);
+const integers = fc.integer({ min: 0, max: 80 }).chain((bits) => {
+  const exact = fc.bigInt(-(2n ** BigInt(bits)), 2n ** BigInt(bits));
+  // The shortest digits of a large number are usually not its exact value.
+  return fc.oneof(
+    exact,
+    exact.map((it) => (bits < 69 ? BigInt(`${Number(it)}`) : it)),
+  );
+});
+
+test("an integer keeps its digits in a number, or its job does not run", async () => {
+  const schemas = [z.number(), z.coerce.number()].map((it) => z.looseObject({ ids: z.array(it) }));
+  const jobs = [undefined, ...schemas].map((schema) => defineJob("echo", { schema }));
+  const arrives = fc.asyncProperty(integers, fc.constantFrom(...jobs), async (id, job) => {
+    const { received, error } = await deliver(job, `{"text": "[${id}]", "ids": [0.5, ${id} ]}`);
+    if (`${Number(id)}` === `${id}`) return assert.equal(`${received.ids[1]}`, `${id}`);
+    assert.equal(received, undefined);
+    assert.match(error.message, /"echo" are invalid: ids/);
+    assert.doesNotMatch(error.message, /\d{9}/);
   });
   await fc.assert(arrives, RUNS);
 });
 
-test("a worker reports each imprecise argument once, and runs the jobs", async () => {
-  const id = "1970670598291982290";
-  const { received, lines } = await deliver(
-    `{"real": 0.${id}, "large": ${id}.5, "text": "${id}"}`,
-    `{"user": ${id}}`,
-    `{"user": -${id}, "order": {"id": ${"9".repeat(400)}}}`,
-  );
-  assert.equal(received.length, 3);
-  assert.equal(lines.length, 2);
-  assert.match(lines[0], /lost precision.*"echo".* user/);
-  assert.match(lines[1], / order\.id/);
+test("a bigint travels as a JSON integer, and arrives equal", async () => {
+  const schemas = [z.bigint(), z.coerce.bigint(), z.bigint().refine(async () => true)];
+  const jobs = schemas.map((id) => defineJob("a", { schema: z.object({ id, real: z.number() }) }));
+  const arrives = fc.asyncProperty(integers, fc.constantFrom(...jobs), async (id, job) => {
+    const sender = new TestJobs();
+    await sender.send(job, { id, real: 1e20 });
+    const { payload } = sender.sent[0].message;
+    assert.equal(payload, `{"id":${id},"real":${1e20}}`);
+    assert.deepEqual((await deliver(job, payload)).received, { id, real: 1e20 });
+    assert.deepEqual((await sender.list(job, "waiting"))[0].args, { id, real: 1e20 });
+  });
+  await fc.assert(arrives, RUNS);
+});
+
+test("an error names only the arguments that are wrong", async () => {
+  const job = defineJob("a", { schema: z.object({ id: z.bigint(), count: z.number().max(5) }) });
+  const { error } = await deliver(job, '{"id": 1, "count": 6}');
+  assert.match(error.message, /invalid: count: Too big[^;]*$/);
 });

@@ -6,8 +6,8 @@ declare const jobs: Jobs;
 declare const schema: StandardSchema<{ at: string; width?: number }, { at: Date; width: number }>;
 
 const notify = defineJob<{ album: string; count: number }>("notify");
-const resize = defineJob("resize", { schema, unique: ({ at }) => at });
-// `unique` has the type of the input, even where the schema changes it.
+const resize = defineJob("resize", { schema, unique: ({ at }) => at.getTime() });
+// @ts-expect-error `unique` receives the schema's output.
 defineJob("resize", { schema, unique: ({ at }) => at.toLowerCase() });
 const args = { album: "a", count: 1 };
 
@@ -44,3 +44,16 @@ resize.handle((it: { at: string }) => it);
 await jobs.status((await jobs.send(notify, args, { track: true })).handle);
 // @ts-expect-error Only a tracked job has a handle.
 await jobs.status((await jobs.send(notify, args)).handle);
+
+declare class Point {
+  x: number;
+  distance(): number;
+}
+const plot = defineJob<{ at: Temporal.Instant; points: Point[]; id: string & { brand: 1 } }>(
+  "plot",
+);
+plot.handle(({ at, points, id }) => [Temporal.Instant.from(at), points[0]?.x, id.length]);
+// @ts-expect-error Without a schema, a time arrives as text.
+plot.handle(({ at }) => at.epochMilliseconds);
+// @ts-expect-error Without a schema, an instance has no methods.
+plot.handle(({ points }) => points[0]?.distance());

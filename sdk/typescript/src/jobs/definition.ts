@@ -1,5 +1,4 @@
 import { AsyncLocalStorage } from "node:async_hooks";
-import { noop } from "../core/async.js";
 import { integer } from "../core/errors.js";
 import { Log } from "../core/log.js";
 import { type Known, UnknownOptions } from "../core/unknown-options.js";
@@ -7,7 +6,7 @@ import { permanent } from "../fila/failure.js";
 import { checkHandler } from "../fila/handler.js";
 import { JOB_HEADER, prepare, toKey } from "../fila/message.js";
 import type { Key } from "../fila/model.js";
-import { encodingProblem } from "./encoding.js";
+import { Arguments, andThen } from "./arguments.js";
 import { scoped } from "./keys.js";
 import type {
   Job,
@@ -15,11 +14,11 @@ import type {
   JobMessage,
   JobOptions,
   MessageOptions,
+  Received,
   ScheduleEntry,
   ScheduleOptions,
 } from "./model.js";
-import { describeIssues, isPending, type StandardSchema, type Validation } from "./schema.js";
-import { UniqueKey } from "./unique.js";
+import type { StandardSchema } from "./schema.js";
 
 export const COST_HEADER = "tanda-cost";
 export const UNIQUE_HEADER = "tanda-unique";
@@ -31,11 +30,9 @@ const OPTIONS: Known<JobOptions<never>> = {
   backoff: true,
   timeoutMs: true,
   formerNames: true,
+  formerArguments: true,
   unique: true,
 };
-
-/** For the calls that have no client. */
-const defaultLog = new Log();
 
 /** @internal The tenant of the running handler. */
 export const currentTenant = new AsyncLocalStorage<string>();
@@ -43,7 +40,7 @@ export const currentTenant = new AsyncLocalStorage<string>();
 export const uniqueQueues = new Set<string>();
 
 /** Defines a job. Its arguments have the type of `schema`, or the type that you pass as `Input`. */
-export function defineJob<Input extends object = Record<string, unknown>, Args = Input>(
+export function defineJob<Input extends object = Record<string, unknown>, Args = Received<Input>>(
   name: string,
   options: JobOptions<Input, Args> = {},
 ): JobDefinition<Input, Args> {
@@ -67,16 +64,16 @@ export function defineJob<Input extends object = Record<string, unknown>, Args =
 }
 
 /** The name, queue and arguments of a job, which its senders and its workers share. */
-export class JobDefinition<Input, Args = Input> {
+export class JobDefinition<Input, Args = Received<Input>> {
   readonly name: string;
   readonly queue: string;
   /** The current name, and then the former ones. */
   readonly names: readonly string[];
-  readonly options: Readonly<Omit<JobOptions<Input>, "schema">> & {
+  readonly options: Readonly<Omit<JobOptions<Input, never>, "schema">> & {
     readonly schema?: StandardSchema<unknown, Args>;
   };
 
-  readonly #uniqueKey: UniqueKey | undefined;
+  readonly #arguments: Arguments<Args>;
 
   /** @internal */
   constructor(name: string, options: JobOptions<Input, Args>) {
@@ -84,7 +81,7 @@ export class JobDefinition<Input, Args = Input> {
     this.queue = options.queue ?? "jobs";
     this.names = [...new Set([name].concat(options.formerNames ?? []))];
     this.options = { ...options };
-    this.#uniqueKey = options.unique ? new UniqueKey(name, options.unique) : undefined;
+    this.#arguments = new Arguments(name, options.schema, options.formerArguments);
   }
 
   /**
@@ -93,24 +90,30 @@ export class JobDefinition<Input, Args = Input> {
    */
   handle(handler: (args: Args, job: Job) => unknown): JobHandler {
     checkHandler(handler);
-    const run = (job: Job) => {
-      const args = this.decode(job.delivery.json({ permanent: true }));
-      return this.options.schema
-        ? Promise.resolve(args).then((it) => handler(it, job))
-        : handler(args as Args, job);
-    };
+    const run: JobHandler["run"] = (job, postpone) =>
+      andThen(this.#arguments.decode(job.delivery.payload), ({ args, problem, unknown }) => {
+        // A newer sender may also have omitted an argument that this schema requires.
+        if (unknown !== undefined) {
+          const argument = `the argument ${JSON.stringify(unknown)} of the job "${this.name}"`;
+          const reason = `the worker does not know ${argument}`;
+          if (postpone) return postpone(reason);
+          throw new TypeError(reason);
+        }
+        if (problem !== undefined) throw permanent(this.#arguments.invalid(problem));
+        return handler(args as Args, job);
+      });
     return { definition: this, run };
   }
 
   /**
    * Builds the job's message, which `Jobs.sendMessage` sends, for example from an outbox. The call
-   * uses the schema only for the key of `unique`, so it accepts arguments that the schema refuses.
+   * cannot await an asynchronous schema. It skips such a schema, and throws if `unique` or an
+   * argument such as a `Date` depends on it.
    */
   message(args: Input, options: MessageOptions = {}): JobMessage {
-    const payload = this.#encode(args);
-    const validation = this.#uniqueKey && this.#validate(payload);
-    const unique = this.#uniqueKey?.derive(args as object, validation, defaultLog);
-    return this.#build(payload, unique, options);
+    const encoded = this.#arguments.encodeNow(args);
+    if (this.options.unique && !("args" in encoded)) throw this.#arguments.asynchronous();
+    return this.#build(encoded, options);
   }
 
   /** Returns the arguments of `Jobs.schedule` as an item for `Jobs.setSchedules`. */
@@ -121,56 +124,21 @@ export class JobDefinition<Input, Args = Input> {
     return { definition: this, name: keyText("the schedule's name", name), args, options };
   }
 
-  /**
-   * @internal Like `message`, but also decodes the payload as a worker will, so that the sender
-   * learns of invalid arguments. Returns a promise only with a schema.
-   */
-  validMessage(args: Input, options: MessageOptions, log: Log): JobMessage | Promise<JobMessage> {
-    const payload = this.#encode(args);
-    const validation = this.#validate(payload);
-    const unique = this.#uniqueKey?.derive(args as object, validation, log);
-    const message = this.#build(payload, unique, options);
-    return validation ? this.#valueOf(validation).then(() => message) : message;
+  /** @internal Like `message`, but returns a promise if the schema is asynchronous. */
+  validMessage(args: Input, options: MessageOptions): JobMessage | Promise<JobMessage> {
+    return andThen(this.#arguments.encode(args), (it) => this.#build(it, options));
   }
 
-  /** @internal Returns a promise only with a schema, because each promise costs CPU time. */
-  decode(json: unknown): Args | Promise<Args> {
-    if (typeof json !== "object" || json === null || Array.isArray(json)) {
-      throw permanent(this.#invalid("they are not an object"));
-    }
-    const { schema } = this.options;
-    return schema ? this.#valueOf(schema["~standard"].validate(json)) : (json as Args);
+  /** @internal Returns `undefined` for arguments that do not fit. */
+  async decode(payload: Uint8Array): Promise<Args | undefined> {
+    return (await this.#arguments.decode(payload)).args;
   }
 
-  #encode(args: Input): string {
-    const problem = encodingProblem(args);
-    if (problem) throw this.#invalid(problem);
-    const payload = JSON.stringify(args);
-    if (!payload?.startsWith("{")) throw this.#invalid("they are not an object");
-    return payload;
-  }
-
-  /** A validator's exception becomes a rejection, which the caller may ignore. */
-  #validate(payload: string): Validation<Args> | undefined {
-    let validation: Validation<Args> | undefined;
-    try {
-      validation = this.options.schema?.["~standard"].validate(JSON.parse(payload));
-    } catch (error) {
-      validation = Promise.reject(error);
-    }
-    if (validation && isPending(validation)) validation.then(noop, noop);
-    return validation;
-  }
-
-  #valueOf(validation: Validation<Args>): Promise<Args> {
-    return Promise.resolve(validation).then((result) => {
-      if (result.issues) throw permanent(this.#invalid(describeIssues(result.issues)));
-      return result.value;
-    });
-  }
-
-  #build(payload: string, unique: Key | undefined, options: MessageOptions): JobMessage {
+  #build({ payload, args }: { payload: string; args?: Args }, options: MessageOptions): JobMessage {
     const { name, queue } = this;
+    const { unique, schema } = this.options;
+    // Without a schema, the handler gets what JSON gives, such as the text of a time.
+    const keyArgs = unique && !schema ? JSON.parse(payload) : args;
     const tenant = tenantOf(options.tenant);
     const scope = (what: string, key: Key) => scoped(name, tenant, keyText(what, key));
     const { priority, ttlMs, delayMs, cost, idempotencyKey } = options;
@@ -181,7 +149,7 @@ export class JobDefinition<Input, Args = Input> {
     headers["content-type"] = "application/json";
     headers[JOB_HEADER] = name;
     if (cost !== undefined) headers[COST_HEADER] = costText(cost);
-    if (this.#uniqueKey) headers[UNIQUE_HEADER] = scope("the result of unique", unique as Key);
+    if (unique) headers[UNIQUE_HEADER] = scope("the result of unique", unique(keyArgs as never));
     const prepared = prepare({ queue, payload, headers, priority, ttlMs, delayMs }, {});
     return {
       queue,
@@ -191,10 +159,6 @@ export class JobDefinition<Input, Args = Input> {
       idempotencyKey: idempotencyKey == null ? undefined : scope("idempotencyKey", idempotencyKey),
       delayMs: prepared.delayMs,
     };
-  }
-
-  #invalid(problem: string): TypeError {
-    return new TypeError(`the arguments of the job "${this.name}" are invalid: ${problem}`);
   }
 }
 

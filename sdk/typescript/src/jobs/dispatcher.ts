@@ -5,13 +5,9 @@ import { isPermanent, PermanentError } from "../fila/failure.js";
 import { checkResult, type Processor } from "../fila/handler.js";
 import { JOB_HEADER } from "../fila/message.js";
 import { currentTenant } from "./definition.js";
-import { pathText } from "./encoding.js";
 import type { Job, JobHandler, Middleware } from "./model.js";
-import { impreciseIntegers } from "./precision.js";
 
 const UNKNOWN_DELAY_MS = 10_000;
-/** Payloads can have any number of different argument names. */
-const IMPRECISE_ARGUMENTS_MAX = 100;
 
 type SignalSource = { readonly signal: AbortSignal };
 
@@ -22,7 +18,6 @@ export class Dispatcher implements Processor {
   readonly #handlers = new Map<string | undefined, JobHandler>();
   readonly #middleware: Middleware[];
   readonly #log: Log;
-  readonly #impreciseArguments = new Set<string>();
   #ceiling: () => number | null | undefined = () => undefined;
 
   /** Returns one dispatcher for each queue of `handlers`. */
@@ -85,7 +80,6 @@ export class Dispatcher implements Processor {
     if (delivery.attempt > attempts) {
       throw new PermanentError(`the job "${name}" has used all its attempts (${attempts})`);
     }
-    this.#warnOfLostPrecision(name, delivery.payload);
     const limit = Math.min(attempts, this.#ceiling() ?? Infinity);
     const job = new Run(name, delivery, limit, source);
     return currentTenant.run(job.tenant, () => this.#run(handler, job, 0));
@@ -107,28 +101,21 @@ export class Dispatcher implements Processor {
 
   #run(handler: JobHandler, job: Job, depth: number): unknown {
     const middleware = this.#middleware[depth];
-    if (!middleware) return handler.run(job);
+    if (!middleware) return handler.run(job, (reason) => this.#postpone(job.delivery, reason));
     const next = async () => checkResult(await this.#run(handler, job, depth + 1));
     return middleware.run?.(job, next);
   }
 
-  #warnOfLostPrecision(name: string, payload: Uint8Array): void {
-    const reported = this.#impreciseArguments;
-    for (const path of impreciseIntegers(payload)) {
-      const argument = JSON.stringify([name, path[0]]);
-      if (reported.has(argument) || reported.size >= IMPRECISE_ARGUMENTS_MAX) continue;
-      reported.add(argument);
-      const problem = `the job "${name}" has an integer beyond 2^53 in ${pathText(path)}`;
-      this.#log.write("an integer has lost precision", `${problem}; send it as a string`);
-    }
-  }
-
-  /** During a deployment, a newer worker may know the name. */
   #postponeUnknown(delivery: Delivery): Promise<void> {
     const name = delivery.headers[JOB_HEADER];
     const reason = name
       ? `the worker has no handler for the job "${name}"`
       : `the message has no header ${JOB_HEADER}`;
+    return this.#postpone(delivery, reason);
+  }
+
+  /** During a deployment, a newer worker may know the job. */
+  #postpone(delivery: Delivery, reason: string): Promise<void> {
     this.#log.write("a job is postponed", `queue "${this.queue}", message ${delivery.id}`, reason);
     return delivery.postpone(UNKNOWN_DELAY_MS * (0.8 + 0.4 * Math.random()), reason);
   }

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { Condition, noop, settledWithin } from "../core/async.js";
-import { toBytes, toText } from "../core/bytes.js";
+import { toBytes } from "../core/bytes.js";
 import { ClosedError, integer } from "../core/errors.js";
 import { Log } from "../core/log.js";
 import type { Abortable, CloseOptions } from "../core/options.js";
@@ -100,7 +100,7 @@ export class Jobs {
       this.#unknownOptions.check("send", options, SEND_OPTIONS);
       const needsKey = options.track && options.idempotencyKey == null;
       const given = needsKey ? { ...options, idempotencyKey: randomUUID() } : options;
-      const built = job.validMessage(args, given, this.#log);
+      const built = job.validMessage(args, given);
       const message = built instanceof Promise ? await built : built;
       return await (options.track
         ? this.#sender.sendTracked(message, options.signal)
@@ -129,11 +129,11 @@ export class Jobs {
       const tenant = tenantOf(options.tenant);
       const build = async (args: Input) => {
         const idempotencyKey = options.idempotencyKey?.(args);
-        return job.validMessage(args, { ...options, tenant, idempotencyKey }, this.#log);
+        return job.validMessage(args, { ...options, tenant, idempotencyKey });
       };
       const messages = await Promise.all(Array.from(items, build));
       const last = options.final;
-      const final = await last?.job.validMessage(last.args, { tenant }, this.#log);
+      const final = await last?.job.validMessage(last.args, { tenant });
       const contents = { queue: job.queue, name, tenant, messages, final };
       await this.#backend.sendBatch(new Batch(contents, this.#sender));
     });
@@ -208,8 +208,7 @@ export class Jobs {
     const found: model.ListedJob<Args>[] = [];
     for (const name of job.names) {
       for await (const { payload, ...rest } of this.#backend.lookup.list(job.queue, name, state)) {
-        const decode = async () => job.decode(JSON.parse(toText(toBytes(payload))));
-        const args = await decode().catch(() => undefined);
+        const args = await job.decode(toBytes(payload)).catch(() => undefined);
         if (found.push({ ...rest, args }) === limit) return found;
       }
     }
@@ -261,7 +260,7 @@ export class Jobs {
   async #toChange({ definition, name, args, options }: model.ScheduleEntry): Promise<Change> {
     const { tenant, priority, ttlMs, cost, headers, ...times } = options;
     const ofJob = { tenant, priority, ttlMs, cost, headers };
-    const message = await definition.validMessage(args as never, ofJob, this.#log);
+    const message = await definition.validMessage(args as never, ofJob);
     return { name, message, times, jobNames: definition.names };
   }
 

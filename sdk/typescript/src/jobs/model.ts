@@ -9,7 +9,7 @@ import type { JobDefinition } from "./definition.js";
 import type { StandardSchema } from "./schema.js";
 
 /** The options of `defineJob`. A sender passes `Input`, and the handler receives `Args`. */
-export interface JobOptions<Input, Args = Input> {
+export interface JobOptions<Input, Args = Received<Input>> {
   /** Default: `jobs`. */
   queue?: string;
   /** Validates the arguments, as JSON has encoded them, before each send and each run. */
@@ -23,12 +23,30 @@ export interface JobOptions<Input, Args = Input> {
   /** Workers also run the jobs that were sent under these names. */
   formerNames?: readonly string[];
   /**
-   * A tenant's jobs with the same key run one at a time, and only the latest one runs next. The
-   * callback gets the validated arguments, except those whose type the schema changes. With an
-   * asynchronous schema, it gets the input.
+   * Workers ignore these arguments, or nested fields such as `address.zip`. A job with any other
+   * that the schema lacks waits for a newer worker.
    */
-  unique?: (args: Input) => Key;
+  formerArguments?: readonly string[];
+  /**
+   * A tenant's jobs with the same key run one at a time, and only the latest one runs next. The
+   * callback gets the same arguments as the handler.
+   */
+  unique?: (args: Args) => Key;
 }
+
+/** What a handler gets without a schema: Temporal's values as text, and objects without methods. */
+export type Received<T> = T extends { readonly [Symbol.toStringTag]: `Temporal.${string}` }
+  ? string
+  : T extends string | number | boolean
+    ? T
+    : T extends readonly unknown[]
+      ? { [K in keyof T]: Received<T[K]> }
+      : T extends object
+        ? { [K in keyof T as IsMethod<T[K]> extends true ? never : K]: Received<T[K]> }
+        : T;
+
+/** For `any`, the result is `boolean`. */
+type IsMethod<T> = T extends (...args: never) => unknown ? true : false;
 
 /** The options of `Jobs`. */
 export interface JobsOptions extends Pick<ClientOptions, "token" | "log" | "onStatus"> {
@@ -145,8 +163,8 @@ export interface Job {
 /** A definition with the function that runs it. `JobDefinition.handle` creates it. */
 export interface JobHandler {
   readonly definition: JobDefinition<never, unknown>;
-  /** Decodes the arguments, and calls the function. */
-  run(job: Job): unknown;
+  /** Decodes the arguments, and calls the function, or `postpone` for an unknown argument. */
+  run(job: Job, postpone?: (reason: string) => unknown): unknown;
 }
 
 /** Wraps each send and each run. A method must pass on the result or the error of `next`. */

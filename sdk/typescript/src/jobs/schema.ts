@@ -6,13 +6,13 @@ export interface StandardSchema<Input, Output = Input> {
   };
 }
 
-type Result<Output> =
+export type Result<Output> =
   { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
 
 /** What a validator returns. */
 export type Validation<Output> = Result<Output> | Promise<Result<Output>>;
 
-interface Issue {
+export interface Issue {
   readonly message: string;
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
@@ -21,10 +21,14 @@ export function isPending<T>(validation: Validation<T>): validation is Promise<R
   return "then" in validation;
 }
 
+export function keysOf({ path = [] }: Issue): PropertyKey[] {
+  return Array.from(path, (it) => (typeof it === "object" ? it.key : it));
+}
+
 export function describeIssues(issues: readonly Issue[]): string {
-  const describe = ({ message, path = [] }: Issue) => {
-    const field = path.map((it) => String(typeof it === "object" ? it.key : it)).join(".");
-    return field ? `${field}: ${message}` : message;
+  const describe = (issue: Issue) => {
+    const field = keysOf(issue).map(String).join(".");
+    return field ? `${field}: ${issue.message}` : issue.message;
   };
   return issues.map(describe).join("; ");
 }

@@ -6,6 +6,7 @@ import type { Runnable } from "../fila/run.js";
 import type { Backend, ExistingSchedule } from "../jobs/backend.js";
 import type { Batch } from "../jobs/batch.js";
 import type { Dispatcher } from "../jobs/dispatcher.js";
+import { parseExact } from "../jobs/integers.js";
 import type { JobMessage, JobStatus } from "../jobs/model.js";
 import { APPLICATION_HEADER, type Change, conflictOf } from "../jobs/schedules.js";
 import { Management } from "../management/client.js";
@@ -58,7 +59,7 @@ export class Memory implements Backend {
     const id = randomUUID();
     const { headers, fairnessKey: tenant = "", payload } = message;
     const name = headers[JOB_HEADER] ?? "";
-    this.sent.push({ id, name, tenant, args: JSON.parse(payload), state: "waiting", message });
+    this.sent.push({ id, name, tenant, args: parseExact(payload), state: "waiting", message });
     return { id, duplicate: false };
   }
 

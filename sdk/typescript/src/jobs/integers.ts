@@ -1,0 +1,33 @@
+// Reads the integers of a payload that a JavaScript number cannot hold.
+
+import { isContainer } from "./path.js";
+
+/** Every shorter integer is below 2^53. */
+const LONG_INTEGER = /[:,[]\s*-?\d{16,}\s*[,\]}]/;
+
+/** Like `JSON.parse`, but an integer that a number would round becomes a `bigint`. */
+export function parseExact(text: string): unknown {
+  // A reviver is slow, and most long numbers are fractions or IDs in strings.
+  return LONG_INTEGER.test(text) ? JSON.parse(text, revive) : JSON.parse(text);
+}
+
+/** Returns the first argument that has a `bigint`. */
+export function argumentWithBigInt(text: string, args: object): string | undefined {
+  if (!LONG_INTEGER.test(text)) return undefined;
+  return Object.entries(args).find(([, it]) => hasBigInt(it))?.[0];
+}
+
+/** Returns the integer that the payload had, if `parseExact` has made it a number. */
+export function toBigInt(value: unknown): bigint | undefined {
+  return typeof value === "number" && /^-?\d+$/.test(`${value}`) ? BigInt(`${value}`) : undefined;
+}
+
+/** A large float is written with rounded digits, which give the same number again. */
+function revive(_: string, value: unknown, { source = "" }: { source?: string } = {}): unknown {
+  if (typeof value !== "number" || Number.isSafeInteger(value)) return value;
+  return `${value}` !== source && /^-?\d+$/.test(source) ? BigInt(source) : value;
+}
+
+function hasBigInt(value: unknown): boolean {
+  return isContainer(value) ? Object.values(value).some(hasBigInt) : typeof value === "bigint";
+}
