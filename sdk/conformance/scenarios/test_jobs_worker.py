@@ -1,5 +1,7 @@
 """Named jobs in a worker: attempts, arguments, tenants, deployments and middleware."""
 
+import json
+
 import pytest
 
 from suite.checks import LONG_MS, has, now_ms, until
@@ -92,14 +94,14 @@ def test_a_delivery_above_the_attempts_is_rejected_without_running(jobs, fila, b
     assert worker.runs() == []
 
 
-def test_unknown_fields_are_ignored_and_wrong_arguments_fail_for_good(jobs, fila, broker, name):
-    jobs.define("new", name, former_names=["old"])
+def test_former_names_and_arguments_run_and_wrong_arguments_fail_for_good(jobs, fila, broker, name):
+    jobs.define("new", name, former_names=["old"], former_arguments=["gone"])
     worker = jobs.start("new")
     until(lambda: broker.exists("queues", name), "the worker creates the queue")
     wrong = [b"{", b"[]", b"\xff", b'{"text": 5}', b'{"count": 1}', b'{"text": "x", "count": "1"}']
     for payload in wrong:
         publish(fila, name, "new", payload)
-    publish(fila, name, "old", b'{"text": "x", "later": [1]}')
+    publish(fila, name, "old", b'{"text": "x", "gone": [1]}')
     run = worker.run()
     has(run, name="new")
     has(run["args"], text="x", count=0)
@@ -133,6 +135,29 @@ def test_a_deployment_leaves_an_unknown_name_to_the_newer_worker(jobs, open_jobs
     older.stop()
     broker.request("POST", f"tanda/queues/{name}/messages/{sent['id']}/release")
     has(newer.start("added").run(), name="added", attempt=1)
+
+
+@pytest.mark.parametrize("payload", [b'{"text": "x", "gone": 1, "cents": 5, "more": 1}', b'{"cents": 5}'])
+def test_a_deployment_leaves_an_unknown_argument_to_the_newer_worker(
+    jobs, open_jobs, fila, broker, name, payload
+):
+    jobs.define("refund", name, attempts=1, former_arguments=["gone"])
+    older = jobs.start("refund")
+    until(lambda: broker.exists("queues", name), "the worker creates the queue")
+    began = now_ms()
+    publish(fila, name, "refund", payload)
+    [waiting] = delayed(broker, name, 1)
+    assert began + 8_000 <= waiting["due_at_ms"] <= now_ms() + 12_000
+    job = f"tanda/queues/{name}/messages/{waiting['id']}"
+    reason = 'the worker does not know the argument "cents" of the job "refund"'
+    assert json.dumps(reason) in json.dumps(broker.api(job))
+    assert not older.runs()
+    older.stop()
+    if b"text" in payload:
+        newer = open_jobs(url_of(broker))
+        newer.define("refund", name, attempts=1, former_arguments=["gone", "cents", "more"])
+        broker.request("POST", f"{job}/release")
+        has(newer.start("refund").run(), name="refund", attempt=1)
 
 
 def test_middleware_wraps_each_send_and_run_in_order(open_jobs, broker, name):
