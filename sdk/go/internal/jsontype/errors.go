@@ -21,10 +21,8 @@ var withPosition = jsonv1.ReportErrorsWithLegacySemantics(false)
 func MarshalError(value any, options json.Options) error {
 	_, err := json.Marshal(value, options, withPosition)
 	pointer, cause := position(err)
-	if path, _ := resolve(reflect.TypeOf(value), pointer); path != "" {
-		return fmt.Errorf("the field %q has no JSON form: %w", path, cause)
-	}
-	return fmt.Errorf("the type %T has no JSON form: %w", value, cause)
+	path, _ := resolve(reflect.TypeOf(value), pointer)
+	return fmt.Errorf("%s has no JSON form: %w", subject(path), cause)
 }
 
 // Mismatch says which field of t refuses the payload. The decoder's own text may quote a value.
@@ -32,12 +30,20 @@ func Mismatch(t reflect.Type, payload []byte, options json.Options) (text string
 	text = fmt.Sprintf("the payload does not fit the type %v", t)
 	defer func() { recover() }() // An UnmarshalJSON may need a value that its caller has prepared.
 	pointer, cause := position(json.Unmarshal(payload, reflect.New(t).Interface(), options, withPosition))
-	if path, fieldType := resolve(t, pointer); errors.Is(cause, errRounded) {
-		text += fmt.Sprintf(": the field %q %v", path, cause)
+	path, fieldType := resolve(t, pointer)
+	if errors.Is(cause, errRounded) {
+		text += fmt.Sprintf(": %s %v", subject(path), cause)
 	} else if path != "" {
-		text += fmt.Sprintf(": the field %q needs %v", path, fieldType)
+		text += fmt.Sprintf(": %s needs %v", subject(path), fieldType)
 	}
 	return text
+}
+
+func subject(path string) string {
+	if path == "" {
+		return "a value"
+	}
+	return fmt.Sprintf("the field %q", path)
 }
 
 func position(err error) (_ jsontext.Pointer, cause error) {

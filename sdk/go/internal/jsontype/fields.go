@@ -55,7 +55,8 @@ func (f *fields) add(t reflect.Type, index []int, parents []reflect.Type) {
 		tag := declared.Tag.Get("json")
 		parts := strings.Split(tag, ",")
 		name := parts[0]
-		it := field{cmp.Or(name, declared.Name), declared.Type, slices.Concat(index, declared.Index), name != ""}
+		position := slices.Concat(index, declared.Index)
+		it := field{cmp.Or(name, declared.Name), declared.Type, position, name != ""}
 		embeds := slices.Contains(parts[1:], "embed")
 		isStruct := indirect(it.typ).Kind() == reflect.Struct
 		switch {

@@ -27,11 +27,9 @@ func Loss(value any) error {
 	names, err := loss(reflect.ValueOf(value), false)
 	if err == nil {
 		return nil
-	} else if len(names) == 0 {
-		return fmt.Errorf("an argument %w", err)
 	}
 	slices.Reverse(names)
-	return fmt.Errorf("the field %q %w", strings.Join(names, "."), err)
+	return fmt.Errorf("%s %w", subject(strings.Join(names, ".")), err)
 }
 
 // loss returns the innermost name first. inAny means that v will be decoded without its type.
