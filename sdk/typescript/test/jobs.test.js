@@ -38,7 +38,11 @@ test("a sender learns of invalid arguments, also from an asynchronous validator"
 
 test("drain runs children, keeps postponed jobs, and throws a handler's error", async () => {
   const jobs = new TestJobs();
-  const { handle } = await jobs.send(parent, { at: Temporal.Instant.fromEpochMilliseconds(0) }, { tenant: 7, track: true });
+  const { handle } = await jobs.send(
+    parent,
+    { at: Temporal.Instant.fromEpochMilliseconds(0) },
+    { tenant: 7, track: true },
+  );
   assert.deepEqual(jobs.sent[0].args, { at: "1970-01-01T00:00:00Z" });
   const sending = parent.handle(() => jobs.send(child, {}));
   await assert.rejects(jobs.drain([sending]), /"child" has no handler/);

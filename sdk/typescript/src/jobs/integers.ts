@@ -2,8 +2,8 @@
 
 import { isContainer } from "./path.js";
 
-/** Every shorter integer is below 2^53. */
-const LONG_INTEGER = /[:,[]\s*-?\d{16,}\s*[,\]}]/;
+/** Every smaller integer is below 2^53, including a time in microseconds. */
+const LONG_INTEGER = /[:,[]\s*-?(?:9\d{15}|\d{17,})\s*[,\]}]/;
 
 /** Like `JSON.parse`, but an integer that a number would round becomes a `bigint`. */
 export function parseExact(text: string): unknown {
