@@ -1,0 +1,84 @@
+package jsontype
+
+import (
+	jsonv1 "encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+)
+
+// maxNames shortens the path of a cycle.
+const maxNames = 16
+
+// With this option, an error has its position. It also refuses some types that version 1 accepts,
+// so only the repetition of a failed call uses it.
+var withPosition = jsonv1.ReportErrorsWithLegacySemantics(false)
+
+// MarshalError says why value cannot be encoded, and names the field.
+func MarshalError(value any, options json.Options) error {
+	_, err := json.Marshal(value, options, withPosition)
+	pointer, cause := position(err)
+	path, _ := resolve(reflect.TypeOf(value), pointer)
+	return fmt.Errorf("%s has no JSON form: %w", subject(path), cause)
+}
+
+// Mismatch says which field of t refuses the payload. The decoder's own text may quote a value.
+func Mismatch(t reflect.Type, payload []byte, options json.Options) (text string) {
+	text = fmt.Sprintf("the payload does not fit the type %v", t)
+	defer func() { recover() }() // An UnmarshalJSON may need a value that its caller has prepared.
+	pointer, cause := position(json.Unmarshal(payload, reflect.New(t).Interface(), options, withPosition))
+	path, fieldType := resolve(t, pointer)
+	if errors.Is(cause, errRounded) {
+		text += fmt.Sprintf(": %s %v", subject(path), cause)
+	} else if path != "" {
+		text += fmt.Sprintf(": %s needs %v", subject(path), fieldType)
+	}
+	return text
+}
+
+func subject(path string) string {
+	if path == "" {
+		return "a value"
+	}
+	return fmt.Sprintf("the field %q", path)
+}
+
+func position(err error) (_ jsontext.Pointer, cause error) {
+	if it, ok := errors.AsType[*json.SemanticError](err); ok && it.Err != nil {
+		return it.JSONPointer, it.Err
+	} else if ok {
+		return it.JSONPointer, fmt.Errorf("unsupported type %v", it.GoType)
+	} else if it, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		return it.JSONPointer, it.Err
+	}
+	return "", err
+}
+
+// resolve returns the path and the type at pointer. It ends at an interface.
+func resolve(t reflect.Type, pointer jsontext.Pointer) (path string, _ reflect.Type) {
+	var names []string
+	for token := range pointer.Tokens() {
+		part, ok := partOf(indirect(t), token)
+		if !ok || len(names) == maxNames {
+			break
+		} else if part.name != "" {
+			names = append(names, part.name)
+		}
+		t = part.typ
+	}
+	return strings.Join(names, "."), indirect(t)
+}
+
+// partOf returns a field of a struct, or the items of a collection as a field without a name.
+func partOf(t reflect.Type, name string) (field, bool) {
+	switch t.Kind() {
+	case reflect.Struct:
+		return fieldsOf(t).find(name)
+	case reflect.Map, reflect.Slice, reflect.Array:
+		return field{typ: t.Elem()}, true
+	}
+	return field{}, false
+}
