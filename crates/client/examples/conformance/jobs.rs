@@ -8,13 +8,13 @@ use data_encoding::BASE64;
 use serde_json::{Value, json};
 use tanda_client::Receipt;
 use tanda_client::jobs::{
-    Batch, Definition, JobError, JobWorker, Jobs, JobsBuilder, NewJob, ScheduleEntry,
+    Batch, Definition, JobError, JobMessage, JobWorker, Jobs, JobsBuilder, NewJob, ScheduleEntry,
 };
 use tanda_client::management::CancelOptions;
 use tokio::time::timeout;
 
 use crate::arguments::{Arguments, With};
-use crate::failure::{Failure, Reply, done};
+use crate::failure::{Failure, Reply, done, results};
 use crate::handles::Handles;
 use crate::jobs_args::{AnyDefinition, JobArgs};
 use crate::jobs_worker::{Letter, SetTenant, Workers};
@@ -51,9 +51,11 @@ impl Clients {
             "finish" => self.workers.finish(command)?,
             "stop" => self.workers.stop(command).await?,
             "close" => self.close(&client()?).await,
-            "send" | "message" | "send_batch" | "schedule" => {
+            "send" | "message" | "prepare" | "send_batch" | "schedule" => {
                 return client()?.send_in_time(op, command).await;
             }
+            "send_many" => return client()?.send_many(command).await,
+            "send_message" => return client()?.send_message(command).await,
             "set_schedules" => return client()?.set_schedules(command).await,
             "status" | "wait" | "cancel" | "list" => return client()?.inspect(op, command).await,
             _ => return Err(Failure::unsupported(op)),
@@ -159,11 +161,8 @@ impl Client {
         }
         let job = self.job(command)?;
         match op {
-            "message" => {
-                let mut message = job.message()?;
-                message.payload = BASE64.encode(message.payload.as_bytes());
-                Ok(json!(message))
-            }
+            "message" => Ok(to_suite(job.message()?)),
+            "prepare" => Ok(to_suite(jobs.prepare(job).await?)),
             "schedule" => {
                 let set = jobs.schedule(command.text("schedule"), times(command), job);
                 Ok(set.await.map(done)?)
@@ -174,6 +173,24 @@ impl Client {
             }
             _ => Ok(sent(jobs.send(job).await?, None)),
         }
+    }
+
+    async fn send_many(&self, command: Arguments<'_>) -> Reply {
+        let items: Result<Vec<_>, _> = command.list("items").map(|it| self.job(it)).collect();
+        let outcomes = match self.jobs().send_many(items?).await {
+            Ok(receipts) => receipts.into_iter().map(Ok).collect(),
+            Err(error) => error.results,
+        };
+        Ok(results(outcomes.into_iter().map(|it| Ok(sent(it?, None)))))
+    }
+
+    async fn send_message(&self, command: Arguments<'_>) -> Reply {
+        let message = command.checked::<JobMessage>("message")?;
+        let mut message = message.unwrap_or_default();
+        let payload = BASE64.decode(message.payload.as_bytes());
+        message.payload =
+            String::from_utf8(payload.map_err(Failure::other)?).map_err(Failure::other)?;
+        Ok(sent(self.jobs().send_message(message).await?, None))
     }
 
     async fn set_schedules(&self, command: Arguments<'_>) -> Reply {
@@ -278,6 +295,11 @@ async fn list<A: JobArgs>(jobs: &Jobs, definition: Definition<A>, state: &str) -
         |it| json!({ "id": it.id, "args": it.args.as_ref().map(A::to_suite), "tenant": it.tenant }),
     );
     Ok(json!({ "jobs": found.collect::<Value>() }))
+}
+
+fn to_suite(mut message: JobMessage) -> Value {
+    message.payload = BASE64.encode(message.payload.as_bytes());
+    json!(message)
 }
 
 fn sent(receipt: Receipt, handle: Option<&str>) -> Value {

@@ -9,6 +9,7 @@ use super::broker::{Broker, outlast_outage};
 use super::fake::Recorder;
 use super::job::current_tenant;
 use super::message::BATCH_HEADER;
+use super::middleware::prepare;
 use super::settings::Settings;
 use super::{JobError, JobMessage, Jobs, NewJob, NextSend};
 use crate::management::{CloseJobBatchOptions, FinalJob, JobBatchId, Management};
@@ -31,8 +32,8 @@ pub(super) struct EncodedBatch {
     name: String,
     /// The tenant before the middleware.
     tenant: String,
-    /// The tenant that every job must have after the middleware. A final job that names one sets
-    /// it, or else the first job.
+    /// The tenant that every job must have after the middleware. A final job that has its own
+    /// sets it, or else the first job.
     common_tenant: OnceLock<String>,
     is_unique: bool,
     /// Has the batch header, so that an empty batch also checks the queue's settings.
@@ -67,7 +68,7 @@ impl Batch {
     }
 
     /// Sets the job that the broker stores once all others have ended. It may be in another queue,
-    /// and can have no delay or idempotency key. No middleware wraps its send.
+    /// and can have no delay or idempotency key.
     pub fn then(mut self, job: NewJob) -> Self {
         self.final_job = Some(job);
         self
@@ -85,7 +86,10 @@ impl Batch {
             let message = job.header(BATCH_HEADER, &self.name).message()?;
             require_same("queue", &message.queue, self.queue).map(|()| message)
         });
-        let final_job = |job: NewJob| job.deferred_message("final job");
+        let final_job = |mut job: NewJob| {
+            job.tenant.get_or_insert_with(|| tenant.clone());
+            job.deferred_message("final job")
+        };
         Ok(EncodedBatch {
             messages: messages.collect::<Result<_, _>>()?,
             final_job: self.final_job.map(final_job).transpose()?,
@@ -103,6 +107,20 @@ impl Batch {
 }
 
 impl EncodedBatch {
+    /// Runs before any send, so that a middleware that refuses the final job leaves no open batch.
+    pub(super) async fn prepare_final_job(&mut self, jobs: &Jobs) -> Result<(), JobError> {
+        let Some(message) = self.final_job.take() else {
+            return Ok(());
+        };
+        let message = prepare(jobs, message).await?;
+        let own = &message.fairness_key;
+        if !own.is_empty() && (*own != self.tenant || self.common_tenant.get().is_some()) {
+            self.common_tenant = OnceLock::from(own.clone());
+        }
+        self.final_job = Some(message);
+        Ok(())
+    }
+
     pub(super) async fn send(mut self, jobs: &Jobs, broker: &Broker) -> Result<(), JobError> {
         // Every definition must be known before the first queue is created.
         let is_unique = self.is_unique || self.messages.iter().any(JobMessage::is_unique);

@@ -9,7 +9,8 @@ use serde::de::DeserializeOwned;
 use super::broker::Broker;
 use super::fake::Recorder;
 use super::list::{self, List};
-use super::middleware::{Chain, NextSend};
+use super::many::{self, SendManyError};
+use super::middleware::{Chain, NextSend, prepare};
 use super::polling::until_final;
 use super::schedule::JobSchedule;
 use super::schedule_list::ScheduleList;
@@ -70,15 +71,37 @@ impl Jobs {
     /// # Errors
     /// Fails if the job is invalid, the broker refuses it, or its outcome is unknown.
     pub async fn send(&self, job: NewJob) -> Result<Receipt, JobError> {
-        self.send_message(job.message()?).await
+        NextSend::new(self, &|_| Ok(())).send(job.message()?).await
     }
 
-    /// Sends the result of [`NewJob::message`] through the middleware, such as an outbox's row.
+    /// Sends the jobs in windows of 256, and returns their receipts in order.
+    ///
+    /// # Errors
+    /// Stops after the first window in which a send fails. The error says which jobs were stored.
+    pub async fn send_many(
+        &self,
+        jobs: impl IntoIterator<Item = NewJob>,
+    ) -> Result<Vec<Receipt>, SendManyError> {
+        many::send(self, jobs.into_iter()).await
+    }
+
+    /// Passes a job through the middleware, and returns its message for an outbox.
+    ///
+    /// # Errors
+    /// Fails if the job is invalid, or a middleware refuses it.
+    pub async fn prepare(&self, job: NewJob) -> Result<JobMessage, JobError> {
+        prepare(self, job.message()?).await
+    }
+
+    /// Sends the result of [`prepare`](Self::prepare), such as an outbox's row. The middleware
+    /// wraps the send, but a message that has a tenant keeps it.
     ///
     /// # Errors
     /// Those of [`send`](Self::send).
     pub async fn send_message(&self, message: JobMessage) -> Result<Receipt, JobError> {
-        NextSend::new(self, &|_| Ok(())).send(message).await
+        let tenant = message.fairness_key.clone();
+        let next = NextSend::new(self, &|_| Ok(())).keep_tenant(&tenant);
+        next.send(message).await
     }
 
     /// Sends a job and returns its handle. A job without an idempotency key gets a random one.
@@ -109,7 +132,8 @@ impl Jobs {
     /// Those of [`send`](Self::send). Also fails if the jobs have different tenants after the
     /// middleware. If a send fails, the call does not close the batch.
     pub async fn send_batch(&self, batch: Batch) -> Result<(), JobError> {
-        let batch = batch.encode()?;
+        let mut batch = batch.encode()?;
+        Box::pin(batch.prepare_final_job(self)).await?;
         match &self.0.backend {
             Backend::Broker(broker) => Box::pin(batch.send(self, broker)).await,
             Backend::Fake(recorder) => Box::pin(batch.record(self, recorder)).await,
@@ -117,7 +141,7 @@ impl Jobs {
     }
 
     /// Creates or changes the schedule `name`, which sends `job` at set times. An application can
-    /// call this at every start. No middleware runs.
+    /// call this at every start. The middleware decides the job's tenant.
     ///
     /// A queue's schedules share their names, so include the tenant in `name`.
     ///
@@ -130,7 +154,7 @@ impl Jobs {
         times: ScheduleSpec,
         job: NewJob,
     ) -> Result<(), JobError> {
-        let schedule = JobSchedule::new(name, times, job)?;
+        let schedule = Box::pin(JobSchedule::new(self, name, times, job)).await?;
         match &self.0.backend {
             Backend::Broker(broker) => Box::pin(schedule.put(broker)).await,
             Backend::Fake(recorder) => schedule.record(&mut recorder.schedules()),
@@ -151,7 +175,8 @@ impl Jobs {
         application: &str,
         schedules: impl IntoIterator<Item = ScheduleEntry>,
     ) -> Result<Vec<String>, JobError> {
-        let list = ScheduleList::new(application, schedules.into_iter().collect())?;
+        let entries = schedules.into_iter().collect();
+        let list = Box::pin(ScheduleList::new(self, application, entries)).await?;
         match &self.0.backend {
             Backend::Broker(broker) => Box::pin(list.apply(broker)).await,
             Backend::Fake(recorder) => list.record(&mut recorder.schedules()),

@@ -1,14 +1,14 @@
 //! Code that wraps every send and every run.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use futures_util::future::BoxFuture;
 
 use super::client::Backend;
 use super::dispatch::Handler;
 use super::{JobError, JobMessage, JobRun, Jobs};
-use crate::{HandlerError, Receipt};
+use crate::{HandlerError, MessageId, Receipt};
 
 /// Wraps sends and runs, on the sender's or the handler's task. Both methods are optional.
 ///
@@ -30,6 +30,9 @@ use crate::{HandlerError, Receipt};
 /// ```
 pub trait Middleware: Send + Sync + 'static {
     /// Wraps a send, and may change its message, including the tenant in `fairness_key`.
+    ///
+    /// For [`Jobs::prepare`], a schedule or a final job, `next` sends nothing, and returns a
+    /// receipt whose ID is all zeros. A schedule takes only the tenant from the changed message.
     fn send(
         &self,
         message: JobMessage,
@@ -48,13 +51,22 @@ pub trait Middleware: Send + Sync + 'static {
     }
 }
 
+/// The result of [`NextSend::send`] for a message that is only prepared.
+pub(super) const UNSENT: Receipt = Receipt {
+    id: MessageId::from_bytes([0; 16]),
+    duplicate: false,
+};
+
 /// Sees a message after all middleware, and can refuse it.
 pub(super) type Inspect<'a> = &'a (dyn Fn(&JobMessage) -> Result<(), JobError> + Sync);
 
 /// The remaining middleware and the send.
 pub struct NextSend<'a> {
     rest: &'a [Arc<dyn DynMiddleware>],
-    backend: &'a Backend,
+    /// Absent if the message is only prepared.
+    backend: Option<&'a Backend>,
+    /// A tenant that the middleware cannot change, unless it is empty.
+    kept_tenant: &'a str,
     inspect: Inspect<'a>,
 }
 
@@ -62,9 +74,15 @@ impl<'a> NextSend<'a> {
     pub(super) fn new(jobs: &'a Jobs, inspect: Inspect<'a>) -> Self {
         Self {
             rest: &jobs.0.middleware,
-            backend: &jobs.0.backend,
+            backend: Some(&jobs.0.backend),
+            kept_tenant: "",
             inspect,
         }
+    }
+
+    pub(super) const fn keep_tenant(mut self, tenant: &'a str) -> Self {
+        self.kept_tenant = tenant;
+        self
     }
 
     /// Continues the send.
@@ -75,13 +93,35 @@ impl<'a> NextSend<'a> {
         if let Some((first, rest)) = self.rest.split_first() {
             return first.send(message, Self { rest, ..self }).await;
         }
+        if !self.kept_tenant.is_empty() {
+            self.kept_tenant.clone_into(&mut message.fairness_key);
+        }
         message.rescope_keys();
         (self.inspect)(&message)?;
         match self.backend {
-            Backend::Broker(broker) => Box::pin(broker.send(&message)).await,
-            Backend::Fake(recorder) => Ok(recorder.record(message)),
+            Some(Backend::Broker(broker)) => Box::pin(broker.send(&message)).await,
+            Some(Backend::Fake(recorder)) => Ok(recorder.record(message)),
+            None => Ok(UNSENT),
         }
     }
+}
+
+/// Returns the message as the middleware leaves it, without sending it.
+pub(super) async fn prepare(jobs: &Jobs, message: JobMessage) -> Result<JobMessage, JobError> {
+    let name = message.name().to_owned();
+    let prepared = OnceLock::new();
+    let inspect = |message: &JobMessage| {
+        prepared.get_or_init(|| message.clone());
+        Ok(())
+    };
+    let mut next = NextSend::new(jobs, &inspect);
+    next.backend = None;
+    next.send(message).await?;
+    prepared.into_inner().ok_or_else(|| {
+        JobError::Invalid(format!(
+            "a middleware has dropped the job {name:?}; let it call `next` or return an error"
+        ))
+    })
 }
 
 /// The remaining middleware and the handler.

@@ -85,7 +85,8 @@ impl NewJob {
         self
     }
 
-    /// Returns the job's message without I/O, so that a transaction can store it in an outbox.
+    /// Returns the job's message before any middleware. For an outbox, use
+    /// [`Jobs::prepare`](super::Jobs::prepare).
     ///
     /// # Errors
     /// Fails if the arguments do not serialize as a JSON object, or would change on the way.

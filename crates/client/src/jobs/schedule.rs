@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use super::broker::Broker;
 use super::definition::Spec;
+use super::middleware::prepare;
 use super::queues::Queue;
-use super::{JobError, JobMessage, NewJob};
+use super::{JobError, JobMessage, Jobs, NewJob};
 use crate::management::{Management, ManagementError, ScheduleSpec};
 
 pub(super) struct JobSchedule {
@@ -18,9 +19,17 @@ pub(super) struct JobSchedule {
 }
 
 impl JobSchedule {
-    pub(super) fn new(name: &str, times: ScheduleSpec, job: NewJob) -> Result<Self, JobError> {
+    pub(super) async fn new(
+        jobs: &Jobs,
+        name: &str,
+        times: ScheduleSpec,
+        job: NewJob,
+    ) -> Result<Self, JobError> {
         let definition = job.spec;
-        let message = job.deferred_message("scheduled job")?;
+        let mut message = job.deferred_message("scheduled job")?;
+        // A header such as a trace's belongs to this call, and not to each occurrence.
+        message.fairness_key = prepare(jobs, message.clone()).await?.fairness_key;
+        message.rescope_keys();
         let mut spec = times.payload(&message.payload);
         if !message.fairness_key.is_empty() {
             spec = spec.fairness_key(&message.fairness_key);

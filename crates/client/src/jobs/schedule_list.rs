@@ -7,7 +7,7 @@ use serde::Deserialize;
 use super::broker::Broker;
 use super::message::NAME_HEADER;
 use super::schedule::JobSchedule;
-use super::{JobError, JobMessage, NewJob};
+use super::{JobError, JobMessage, Jobs, NewJob};
 use crate::management::{Management, ManagementError, Schedule, ScheduleSpec};
 
 const APPLICATION_HEADER: &str = "tanda-application";
@@ -44,7 +44,11 @@ struct Existing {
 }
 
 impl<'a> ScheduleList<'a> {
-    pub(super) fn new(application: &'a str, entries: Vec<ScheduleEntry>) -> Result<Self, JobError> {
+    pub(super) async fn new(
+        jobs: &Jobs,
+        application: &'a str,
+        entries: Vec<ScheduleEntry>,
+    ) -> Result<Self, JobError> {
         if application.is_empty() {
             let problem = "the application's name is empty; pass the same name in each deployment";
             return Err(JobError::Invalid(problem.to_owned()));
@@ -52,7 +56,7 @@ impl<'a> ScheduleList<'a> {
         let mut schedules = BTreeMap::new();
         for ScheduleEntry { name, times, job } in entries {
             let job = job.header(APPLICATION_HEADER, application);
-            let schedule = JobSchedule::new(&name, times, job)?;
+            let schedule = JobSchedule::new(jobs, &name, times, job).await?;
             if schedules.insert(name.clone(), schedule).is_some() {
                 return Err(JobError::Invalid(format!(
                     "the list has the schedule {name:?} twice; give each its own name"

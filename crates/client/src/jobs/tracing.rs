@@ -11,6 +11,7 @@ use opentelemetry::trace::{
 };
 use opentelemetry::{Context, KeyValue};
 
+use super::middleware::UNSENT;
 use super::url::decode;
 use super::{JobError, JobMessage, JobRun, Middleware, NextRun, NextSend};
 use crate::trace::enabled::{MESSAGE_ID, builder, process_builder};
@@ -80,6 +81,7 @@ impl Middleware for Tracing {
         });
         let result = in_scope(&context, next.send(message)).await;
         match &result {
+            Ok(UNSENT) => {}
             Ok(receipt) => {
                 let id = KeyValue::new(MESSAGE_ID, receipt.id.to_string());
                 context.span().set_attribute(id);

@@ -60,7 +60,8 @@ async fn a_batch_stores_no_job_of_a_second_tenant() {
     };
     let last = || SCAN.job(&page(9));
     for (batch, stored) in [
-        (batch(2).then(last()), 1),
+        (batch(2), 1),
+        (batch(2).then(last()), 0),
         (batch(1).then(last().tenant("other")), 0),
         (batch(0).then(last().tenant("other")), 0),
     ] {
@@ -69,4 +70,31 @@ async fn a_batch_stores_no_job_of_a_second_tenant() {
         assert!(error.to_string().contains("tenant"), "{error}");
         assert_eq!(fake.messages().len(), stored);
     }
+}
+
+#[tokio::test]
+async fn every_job_that_is_stored_later_gets_the_tenant_that_a_middleware_sets() {
+    let fake = fake(|it| it.fairness_key = "acme".into());
+    let (jobs, job) = (fake.jobs(), SCAN.job(&page(1)));
+    let expected = job.clone().tenant("acme").message().unwrap();
+    assert_eq!(jobs.prepare(job.clone()).await.unwrap(), expected);
+    let daily = crate::management::ScheduleSpec::cron("@daily");
+    jobs.schedule("a", daily, job.clone()).await.unwrap();
+    assert_eq!(fake.schedules()["a"], expected);
+    jobs.send_batch(SCAN.batch("b").then(job)).await.unwrap();
+    assert_eq!(fake.messages(), [expected]);
+}
+
+#[tokio::test]
+async fn many_jobs_stop_after_the_window_of_a_failure() {
+    let fake = fake(|_| {});
+    let key = |it| if it == 300 { "" } else { "k" };
+    let job = |it: u32| {
+        SCAN.job(&page(it))
+            .tenant(it.to_string())
+            .idempotency_key(key(it))
+    };
+    let error = fake.jobs().send_many((0..).map(job)).await.unwrap_err();
+    assert_eq!(error.results.iter().position(Result::is_err), Some(300));
+    assert_eq!((error.results.len(), fake.messages().len()), (512, 511));
 }
