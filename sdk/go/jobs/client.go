@@ -77,16 +77,17 @@ func NewClient(url string, opts *Options) (*Client, error) {
 	return &Client{b, b, opts.Middleware}, nil
 }
 
-// SendMessage is [Definition.Send] for a result of [Definition.Message].
+// SendMessage is [Definition.Send] for a result of [Definition.Prepare]. The middleware wraps the
+// send, but a message that has a tenant keeps it.
 func (c *Client) SendMessage(ctx context.Context, m fila.Message) (Receipt, error) {
 	if m.Headers[NameHeader] == "" {
-		return Receipt{}, invalid("the header %s is missing; use Definition.Message", NameHeader)
+		return Receipt{}, invalid("the header %s is missing; use Definition.Prepare", NameHeader)
 	}
 	if _, ok := m.Headers[uniqueHeader]; ok { // A relay need not know the definition.
 		uniqueQueues.Store(m.Queue, nil)
 	}
 	m.Headers = maps.Clone(m.Headers)
-	return c.send(ctx, m)
+	return c.send(ctx, m, m.FairnessKey)
 }
 
 // Status needs the grant to consume from the job's queue and from its dead-letter queue. The queue
@@ -161,7 +162,7 @@ func (c *Client) CancelWith(
 func (c *Client) SetSchedules(
 	ctx context.Context, application string, entries ...ScheduleEntry,
 ) (deleted []string, _ error) {
-	list, err := newScheduleList(ctx, application, entries)
+	list, err := newScheduleList(ctx, application, entries, c.middleware)
 	if err != nil {
 		return nil, err
 	}
@@ -184,10 +185,12 @@ func (c *Client) Close(ctx context.Context) error {
 	return c.broker.close(ctx)
 }
 
-func (c *Client) send(ctx context.Context, m fila.Message) (Receipt, error) {
+// send lets the middleware decide the tenant, unless keptTenant has one.
+func (c *Client) send(ctx context.Context, m fila.Message, keptTenant string) (Receipt, error) {
 	initial := scopeOf(m)
 	var sent atomic.Pointer[fila.Message] // A middleware may continue in another goroutine.
 	send := c.middleware.wrapSend(func(ctx context.Context, m fila.Message) (fila.Receipt, error) {
+		m.FairnessKey = cmp.Or(keptTenant, m.FairnessKey)
 		m = initial.rescope(m)
 		sent.Store(&m)
 		return c.backend.send(ctx, m)

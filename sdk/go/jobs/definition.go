@@ -56,10 +56,22 @@ func (d *Definition[Args]) Send(
 	if err != nil {
 		return Receipt{}, err
 	}
-	return client.send(ctx, m)
+	return client.send(ctx, m, "")
 }
 
-// Message builds a job without I/O, so that an outbox can store it for [Client.SendMessage].
+// Prepare passes a job through the client's middleware without sending it, so that an outbox can
+// store it for [Client.SendMessage].
+func (d *Definition[Args]) Prepare(
+	ctx context.Context, client *Client, args Args, options ...SendOption,
+) (fila.Message, error) {
+	m, err := d.Message(ctx, args, options...)
+	if err != nil {
+		return m, err
+	}
+	return client.middleware.prepare(ctx, m)
+}
+
+// Message is [Definition.Prepare] for code that has no client, and so no middleware.
 func (d *Definition[Args]) Message(
 	ctx context.Context, args Args, options ...SendOption,
 ) (fila.Message, error) {
@@ -125,8 +137,8 @@ func (d *Definition[Args]) Final(args Args) *Final {
 }
 
 // Schedule creates or changes a schedule, which stores the job at the times in spec. The job
-// replaces spec.Message, and passes through no middleware. An unchanged schedule keeps its state,
-// so an application can call this at every start.
+// replaces spec.Message, and the middleware decides its tenant. An unchanged schedule keeps its
+// state, so an application can call this at every start.
 //
 // A queue's schedules share their names. Schedule fails with [manage.ScheduleTaken] if the name
 // belongs to another tenant or job.
@@ -134,7 +146,7 @@ func (d *Definition[Args]) Schedule(
 	ctx context.Context, client *Client, name string, spec manage.ScheduleSpec, args Args,
 	options ...SendOption,
 ) error {
-	s, err := d.ScheduleEntry(name, spec, args, options...).build(ctx)
+	s, err := d.ScheduleEntry(name, spec, args, options...).build(ctx, client.middleware)
 	if err != nil {
 		return err
 	}
@@ -146,10 +158,13 @@ func (d *Definition[Args]) Schedule(
 func (d *Definition[Args]) ScheduleEntry(
 	name string, spec manage.ScheduleSpec, args Args, options ...SendOption,
 ) ScheduleEntry {
-	return ScheduleEntry{func(ctx context.Context) (schedule, error) {
+	return ScheduleEntry{func(ctx context.Context, middleware chain) (schedule, error) {
 		m, err := d.Message(ctx, args, options...)
 		if err == nil && (m.Delay != 0 || m.IdempotencyKey != "") {
 			err = invalid("the schedule %q cannot use Delay, IdempotencyKey or Track; remove it", name)
+		}
+		if err == nil {
+			m, err = middleware.withTenant(ctx, m)
 		}
 		return schedule{name, spec, m, d.names()}, err
 	}}

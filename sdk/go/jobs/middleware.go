@@ -2,7 +2,10 @@ package jobs
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"slices"
+	"sync/atomic"
 
 	"tanda.invalid/tanda/fila"
 )
@@ -10,8 +13,9 @@ import (
 // Middleware wraps each send and each run of a client. Either function may be nil.
 type Middleware struct {
 	// Send may change the message's headers, and its tenant in FairnessKey. The idempotency key and
-	// the unique key then move to that tenant, unless the middleware has replaced them. For a job of
-	// [Definition.SendBatch], next only adds the message to the batch, and returns an empty receipt.
+	// the unique key then move to that tenant, unless the middleware has replaced them. For
+	// [Definition.Prepare], a schedule or a job of [Definition.SendBatch], next sends nothing, and
+	// returns an empty receipt. A schedule takes only the tenant from the changed message.
 	Send func(ctx context.Context, m fila.Message, next SendFunc) (fila.Receipt, error)
 	// Run is called on the handler's goroutine. next decodes the arguments, and calls the handler.
 	Run func(ctx context.Context, run *Run, next RunFunc) error
@@ -46,6 +50,29 @@ func (c chain) collect(ctx context.Context, m fila.Message, add func(fila.Messag
 		return fila.Receipt{}, nil
 	})(ctx, m)
 	return err
+}
+
+// prepare returns m as the middleware leaves it.
+func (c chain) prepare(ctx context.Context, m fila.Message) (fila.Message, error) {
+	initial := scopeOf(m)
+	var prepared atomic.Pointer[fila.Message] // A middleware may continue in another goroutine.
+	m.Headers = maps.Clone(m.Headers)
+	if err := c.collect(ctx, m, func(m fila.Message) { prepared.Store(&m) }); err != nil {
+		return fila.Message{}, fmt.Errorf("preparing the job %q: %w", initial.name, err)
+	} else if prepared.Load() == nil {
+		return fila.Message{}, invalid("a middleware has dropped the job %q; let it call next or "+
+			"return an error", initial.name)
+	}
+	return initial.rescope(*prepared.Load()), nil
+}
+
+// withTenant takes only the tenant from the middleware. A header such as a trace's belongs to the
+// call that sets a schedule, and not to each occurrence.
+func (c chain) withTenant(ctx context.Context, m fila.Message) (fila.Message, error) {
+	initial := scopeOf(m)
+	prepared, err := c.prepare(ctx, m)
+	m.FairnessKey = prepared.FairnessKey
+	return initial.rescope(m), err
 }
 
 func (c chain) wrapRun(handle RunFunc) RunFunc {

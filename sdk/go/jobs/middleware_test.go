@@ -45,9 +45,9 @@ func TestKeysHaveTheTenantThatAMiddlewareSets(t *testing.T) {
 	} {
 		setTenant := changing(func(m *fila.Message) { m.FairnessKey = "acme" })
 		fake := NewFake(setTenant, changing(test.change))
-		m, _ := uniqueNote.Message(t.Context(), note{"x"}, Tenant("old"), IdempotencyKey("k"))
-		receipt, err := fake.Client.SendMessage(t.Context(), m)
-		m = fake.Messages()[0]
+		options := []SendOption{Tenant("old"), IdempotencyKey("k")}
+		receipt, err := uniqueNote.Send(t.Context(), fake.Client, note{"x"}, options...)
+		m := fake.Messages()[0]
 		if m.IdempotencyKey != test.key || m.Headers[uniqueHeader] != test.unique ||
 			receipt.TrackingID != test.id || err != nil {
 			t.Errorf("%s: %+v, %+v, %v", name, m, receipt, err)

@@ -10,7 +10,7 @@ const applicationHeader = "tanda-application"
 
 // ScheduleEntry is an argument of [Client.SetSchedules]. [Definition.ScheduleEntry] creates it.
 type ScheduleEntry struct {
-	build func(context.Context) (schedule, error)
+	build func(context.Context, chain) (schedule, error)
 }
 
 // scheduleStore has the schedules of a broker or of a [Fake].
@@ -34,7 +34,7 @@ type scheduleList struct {
 }
 
 func newScheduleList(
-	ctx context.Context, application string, entries []ScheduleEntry,
+	ctx context.Context, application string, entries []ScheduleEntry, middleware chain,
 ) (*scheduleList, error) {
 	if application == "" {
 		return nil, invalid("the application's name is empty; pass the same name in each deployment")
@@ -44,7 +44,7 @@ func newScheduleList(
 		if entry.build == nil {
 			return nil, invalid("schedule %d is empty; use Definition.ScheduleEntry", i)
 		}
-		s, err := entry.build(ctx)
+		s, err := entry.build(ctx, middleware)
 		if err != nil {
 			return nil, err
 		} else if _, ok := l.byName[s.name]; ok {

@@ -97,11 +97,11 @@ var jobsCommands = map[string]command{
 	"jobs.message": func(ctx context.Context, a object) (object, error) {
 		d := jobsOf(a).definition(a.string("name"))
 		m, err := d.Message(ctx, argsOf(a.object("args")), sendOptions(a)...)
-		return object{
-			"queue": m.Queue, "payload": m.Payload, "headers": m.Headers,
-			"fairness_key": m.FairnessKey, "idempotency_key": m.IdempotencyKey,
-		}, err
+		return jobMessage(m), err
 	},
+	"jobs.prepare":      prepareJob,
+	"jobs.send_message": sendJobMessage,
+	"jobs.send_many":    sendManyJobs,
 	"jobs.send_batch": func(ctx context.Context, a object) (object, error) {
 		h := jobsOf(a)
 		ctx, cancel := h.limit(ctx)

@@ -1,0 +1,42 @@
+package main
+
+import (
+	"context"
+
+	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/jobs"
+)
+
+func prepareJob(ctx context.Context, a object) (object, error) {
+	h := jobsOf(a)
+	d := h.definition(a.string("name"))
+	m, err := d.Prepare(ctx, h.client, argsOf(a.object("args")), sendOptions(a)...)
+	return jobMessage(m), err
+}
+
+func sendJobMessage(ctx context.Context, a object) (object, error) {
+	r, err := jobsOf(a).client.SendMessage(ctx, filaMessage(a.object("message")))
+	return jobReceipt(r), err
+}
+
+func sendManyJobs(ctx context.Context, a object) (object, error) {
+	h := jobsOf(a)
+	entries := each(a.objects("items"), func(it object) jobs.Entry {
+		return h.definition(it.string("name")).Entry(argsOf(it.object("args")), sendOptions(it)...)
+	})
+	results, _ := h.client.SendMany(ctx, entries...) // The results have the error too.
+	return object{"results": each(results, func(it jobs.Result) object {
+		return outcome(jobReceipt(it.Receipt), it.Err)
+	})}, nil
+}
+
+func jobReceipt(r jobs.Receipt) object {
+	return object{"id": r.ID.String(), "duplicate": r.Duplicate}
+}
+
+func jobMessage(m fila.Message) object {
+	return object{
+		"queue": m.Queue, "payload": m.Payload, "headers": m.Headers,
+		"fairness_key": m.FairnessKey, "idempotency_key": m.IdempotencyKey,
+	}
+}
