@@ -25,6 +25,11 @@ const fromNative = (args) => (args?.time ? { ...args, time: args.time.getTime() 
 
 const camelKeys = (fields) => mapEntries(fields, (name, it) => [camel(name), it ?? undefined]);
 
+function toSuite({ queue, payload, headers, fairnessKey, idempotencyKey }) {
+  const keys = { fairness_key: fairnessKey, idempotency_key: idempotencyKey };
+  return { queue, payload: toBase64(Buffer.from(payload)), headers, ...keys };
+}
+
 const appending = (letter) => ({
   send: (message, next) =>
     next({
@@ -49,13 +54,26 @@ const commands = (driver) => ({
     definitions.set(name, defineJob(name, { ...options, schema: typed ? typedSchema : schema }));
   },
   send: ({ jobs }, job, { args, ...options }) => jobs.send(job, toNative(job, args), options),
-  message: (_, job, { args, ...options }) => {
-    const { queue, payload, headers, fairnessKey, idempotencyKey } = job.message(
-      toNative(job, args),
-      options,
+  message: (_, job, { args, ...options }) => toSuite(job.message(toNative(job, args), options)),
+  prepare: async ({ jobs }, job, { args, ...options }) =>
+    toSuite(await jobs.prepare(job, args, options)),
+  send_message: ({ jobs }, _, { message }) =>
+    jobs.sendMessage({
+      ...camelKeys(message),
+      payload: `${Buffer.from(message.payload, "base64")}`,
+    }),
+  send_many: async ({ jobs, definitions }, _, { items }) => {
+    const entries = items.map(({ name, args, ...options }) =>
+      definitions.get(name).entry(args, camelKeys(options)),
     );
-    const keys = { fairness_key: fairnessKey, idempotency_key: idempotencyKey };
-    return { queue, payload: toBase64(Buffer.from(payload)), headers, ...keys };
+    const results = await jobs.sendMany(entries).then(
+      (all) => all.map((ok) => ({ ok })),
+      (error) =>
+        error.results.map(({ value: ok, reason }) =>
+          ok ? { ok } : { error: { message: reason.message } },
+        ),
+    );
+    return { results };
   },
   send_batch: ({ jobs, definitions }, job, { batch, items, tenant, final }) =>
     jobs.sendBatch(job, batch, items, {

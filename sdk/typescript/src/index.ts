@@ -19,6 +19,7 @@ export type { Tracer } from "./fila/tracer.js";
 export type { StopOptions, Worker } from "./fila/worker.js";
 export { defineJob, type JobDefinition } from "./jobs/definition.js";
 export { Jobs } from "./jobs/jobs.js";
+export { SendManyError } from "./jobs/many.js";
 export type * from "./jobs/model.js";
 export { WaitTimeoutError } from "./jobs/polling.js";
 export type { StandardSchema } from "./jobs/schema.js";

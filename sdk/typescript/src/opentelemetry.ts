@@ -87,7 +87,7 @@ function traceSend<M extends Message>(
   const span = tracer.startSpan(`send ${name}`, options, extract(message, context.active()));
   return endAfter(span, async () => {
     const sent = await next(inject(message, span), span);
-    span.setAttribute("messaging.message.id", sent.id);
+    if (sent.id) span.setAttribute("messaging.message.id", sent.id);
     return sent;
   });
 }

@@ -1,6 +1,6 @@
 import type { Sent } from "../fila/model.js";
 import type { JobMessage } from "./model.js";
-import { describeTenant, Scope, tenantIn } from "./scope.js";
+import { describeTenant, tenantIn, withTenant } from "./scope.js";
 import type { Sender } from "./sender.js";
 
 interface Contents {
@@ -9,10 +9,14 @@ interface Contents {
   /** The tenant before the middleware has run. */
   tenant: string;
   messages: JobMessage[];
+  /** The middleware has run for this job. */
   final: JobMessage | undefined;
 }
 
-/** The jobs of one `sendBatch`. The first job that leaves the middleware decides the tenant. */
+/**
+ * The jobs of one `sendBatch`. The first job that leaves the middleware decides the tenant, unless
+ * the middleware has given the final job one.
+ */
 export class Batch {
   readonly queue: string;
   readonly name: string;
@@ -30,12 +34,13 @@ export class Batch {
     this.messages = messages;
     this.#final = final;
     this.#sender = sender;
+    const ofFinal = final && tenantIn(final);
+    if (ofFinal && ofFinal !== tenant) this.#admit(ofFinal);
   }
 
   /** The final job, for the current tenant. */
   get final(): JobMessage | undefined {
-    const final = this.#final;
-    return final && new Scope(final).apply({ ...final, fairnessKey: this.tenant || undefined });
+    return this.#final && withTenant(this.#final, this.tenant);
   }
 
   /** Sends one job through the middleware. */

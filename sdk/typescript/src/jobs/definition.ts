@@ -11,12 +11,14 @@ import { encodingProblem } from "./encoding.js";
 import { scoped } from "./keys.js";
 import type {
   Job,
+  JobEntry,
   JobHandler,
   JobMessage,
   JobOptions,
   MessageOptions,
   ScheduleEntry,
   ScheduleOptions,
+  SendOptions,
 } from "./model.js";
 import { describeIssues, isPending, type StandardSchema, type Validation } from "./schema.js";
 import { UniqueKey } from "./unique.js";
@@ -103,14 +105,19 @@ export class JobDefinition<Input, Args = Input> {
   }
 
   /**
-   * Builds the job's message, which `Jobs.sendMessage` sends, for example from an outbox. The call
-   * uses the schema only for the key of `unique`, so it accepts arguments that the schema refuses.
+   * Like `Jobs.prepare`, for code that has no client, and so no middleware. The call uses
+   * the schema only for the key of `unique`, so it accepts arguments that the schema refuses.
    */
   message(args: Input, options: MessageOptions = {}): JobMessage {
     const payload = this.#encode(args);
     const validation = this.#uniqueKey && this.#validate(payload);
     const unique = this.#uniqueKey?.derive(args as object, validation, defaultLog);
     return this.#build(payload, unique, options);
+  }
+
+  /** Returns the arguments of `Jobs.send` as an item for `Jobs.sendMany`. */
+  entry(args: Input, options: SendOptions = {}): JobEntry {
+    return { definition: this, args, options };
   }
 
   /** Returns the arguments of `Jobs.schedule` as an item for `Jobs.setSchedules`. */

@@ -15,10 +15,12 @@ import { Broker } from "./broker.js";
 import { type JobDefinition, tenantOf, UNIQUE_HEADER, uniqueQueues } from "./definition.js";
 import { Dispatcher } from "./dispatcher.js";
 import { parseHandle } from "./keys.js";
+import { sendInWindows } from "./many.js";
 import type * as model from "./model.js";
 import { pollUntilFinal } from "./polling.js";
 import { ScheduleList } from "./schedule-list.js";
 import type { Change } from "./schedules.js";
+import { tenantIn, withTenant } from "./scope.js";
 import { Sender } from "./sender.js";
 import { JobWorker } from "./worker.js";
 
@@ -108,12 +110,34 @@ export class Jobs {
     });
   }
 
-  /** Sends the result of `JobDefinition.message`, for example from an outbox. */
+  /**
+   * Sends the jobs in windows of 256, and returns their results in order. It stops after the first
+   * window in which a send fails, and throws a `SendManyError` that says which jobs were stored.
+   */
+  sendMany(entries: Iterable<model.JobEntry>): Promise<(Sent & Partial<model.Tracked>)[]> {
+    const send = (it: model.JobEntry) => {
+      if (it?.definition) return this.send(it.definition, it.args as never, it.options);
+      throw new TypeError("a job has no definition; pass the result of job.entry");
+    };
+    return this.#sending(() => sendInWindows(entries, send));
+  }
+
+  /** Passes a job through the middleware, and returns its message for an outbox. */
+  async prepare<Input>(
+    job: JobDefinition<Input, unknown>,
+    args: NoInfer<Input>,
+    options: model.MessageOptions = {},
+  ): Promise<model.JobMessage> {
+    this.#unknownOptions.check("prepare", options, MESSAGE_OPTIONS);
+    return this.#sender.prepare(await job.validMessage(args, options, this.#log));
+  }
+
+  /** Sends the result of `prepare`. The middleware runs, but a message with a tenant keeps it. */
   sendMessage(message: model.JobMessage, { signal }: Abortable = {}): Promise<Sent> {
     return this.#sending(() => {
       // The relay of an outbox may not have the definition.
       if (UNIQUE_HEADER in message.headers) uniqueQueues.add(message.queue);
-      return this.#sender.send(message, signal);
+      return this.#sender.relay(message, signal);
     });
   }
 
@@ -133,7 +157,7 @@ export class Jobs {
       };
       const messages = await Promise.all(Array.from(items, build));
       const last = options.final;
-      const final = await last?.job.validMessage(last.args, { tenant }, this.#log);
+      const final = last && (await this.prepare(last.job, last.args, { tenant }));
       const contents = { queue: job.queue, name, tenant, messages, final };
       await this.#backend.sendBatch(new Batch(contents, this.#sender));
     });
@@ -261,7 +285,9 @@ export class Jobs {
   async #toChange({ definition, name, args, options }: model.ScheduleEntry): Promise<Change> {
     const { tenant, priority, ttlMs, cost, headers, ...times } = options;
     const ofJob = { tenant, priority, ttlMs, cost, headers };
-    const message = await definition.validMessage(args as never, ofJob, this.#log);
+    const given = await definition.validMessage(args as never, ofJob, this.#log);
+    // A header such as a trace's belongs to this call, and not to each occurrence.
+    const message = withTenant(given, tenantIn(await this.#sender.prepare(given)));
     return { name, message, times, jobNames: definition.names };
   }
 

@@ -98,6 +98,13 @@ export interface JobMessage {
   delayMs?: number;
 }
 
+/** A job for `Jobs.sendMany`. `JobDefinition.entry` creates it. */
+export interface JobEntry {
+  readonly definition: JobDefinition<never, unknown>;
+  readonly args: unknown;
+  readonly options: SendOptions;
+}
+
 /** The options of `Jobs.sendBatch`. */
 export interface BatchOptions<Input, Final> extends Omit<MessageOptions, "idempotencyKey"> {
   /** With a key for each job, the call is safe to repeat. */
@@ -151,7 +158,11 @@ export interface JobHandler {
 
 /** Wraps each send and each run. A method must pass on the result or the error of `next`. */
 export interface Middleware {
-  /** `next` takes the message, or a copy with further headers or another tenant. */
+  /**
+   * `next` takes the message, or a copy with further headers or another tenant. For `Jobs.prepare`,
+   * a schedule or a final job, it sends nothing, and returns an empty `id`. A schedule takes only
+   * the tenant from the changed message.
+   */
   send?(message: JobMessage, next: (message: JobMessage) => Promise<Sent>): Promise<Sent>;
   /** `next` decodes the arguments and runs the handler. */
   run?(job: Job, next: () => Promise<void>): Promise<void>;

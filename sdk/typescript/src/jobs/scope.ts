@@ -44,6 +44,11 @@ export class Scope {
   }
 }
 
+/** Moves a job to a tenant, together with its keys. */
+export function withTenant(message: JobMessage, tenant: string): JobMessage {
+  return new Scope(message).apply({ ...message, fairnessKey: tenant || undefined });
+}
+
 /** Empty if the message has no tenant. */
 export function tenantIn(message: JobMessage): string {
   return toKey<never>("the tenant", message.fairnessKey ?? "");

@@ -1,7 +1,8 @@
+import { JOB_HEADER } from "../fila/message.js";
 import type { Sent } from "../fila/model.js";
 import type { Backend } from "./backend.js";
 import type { JobMessage, Middleware, Tracked } from "./model.js";
-import { Scope } from "./scope.js";
+import { Scope, tenantIn } from "./scope.js";
 
 type Next = (message: JobMessage) => Promise<Sent>;
 
@@ -33,6 +34,28 @@ export class Sender {
         return Promise.reject(error);
       }
     });
+  }
+
+  /** Like `send`, but a message that has a tenant keeps it. */
+  relay(message: JobMessage, signal?: AbortSignal): Promise<Sent> {
+    const scope = new Scope(message);
+    const kept = tenantIn(message);
+    return this.#wrap(message, 0, async (it) =>
+      this.#backend.send(scope.apply(kept ? { ...it, fairnessKey: kept } : it), signal),
+    );
+  }
+
+  /** Returns the message as the middleware leaves it, without sending it. */
+  async prepare(message: JobMessage): Promise<JobMessage> {
+    const scope = new Scope(message);
+    let prepared: JobMessage | undefined;
+    await this.#wrap({ ...message, headers: { ...message.headers } }, 0, async (it) => {
+      prepared = scope.apply(it);
+      return { id: "", duplicate: false };
+    });
+    if (prepared) return prepared;
+    const problem = `a middleware has dropped the job "${message.headers[JOB_HEADER]}"`;
+    throw new TypeError(`${problem}; let it call next or throw`);
   }
 
   async sendTracked(message: JobMessage, signal?: AbortSignal): Promise<Tracked> {
