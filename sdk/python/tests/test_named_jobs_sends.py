@@ -28,6 +28,10 @@ def define(jobs: Any) -> Any:
     return jobs.define("a", unique=lambda: "7:é")(lambda job: None)
 
 
+def message_of(tenant: str, **options: Any) -> Any:
+    return define(tanda.Jobs()).options(tenant=tenant, **options).message()
+
+
 @pytest.mark.parametrize("first", ["", "earlier"])
 def test_the_keys_have_the_tenant_that_a_middleware_sets(first: str) -> None:
     tenants = "acme", "glöbex", ""
@@ -36,7 +40,9 @@ def test_the_keys_have_the_tenant_that_a_middleware_sets(first: str) -> None:
         handles = [job.options(tenant=first).send().handle for _ in tenants]
         assert [jobs.status(it) for it in handles] == ["waiting"] * 3
     assert len(set(handles)) == 3
-    assert [it.message for it in fake.sent] == [job.options(tenant=it).message() for it in tenants]
+    assert [it.message for it in fake.sent] == [
+        message_of(it, idempotency_key="k") for it in tenants
+    ]
 
 
 def test_a_batch_has_the_tenant_that_a_middleware_sets() -> None:
@@ -44,14 +50,14 @@ def test_a_batch_has_the_tenant_that_a_middleware_sets() -> None:
     messages = [job.message(), job.options(tenant="earlier").message()]
     with FakeJobs(jobs) as fake:
         assert jobs.send_batch("b", messages, then=job.message()).fairness_key == "acme"
-    assert [it.message for it in fake.sent] == [job.options(tenant="acme").message()] * 3
+    assert [it.message for it in fake.sent] == [message_of("acme")] * 3
 
 
 @pytest.mark.parametrize("tenants", [("acme", "globex"), ("acme", "acme", "globex")])
 def test_a_batch_fails_if_its_jobs_end_with_different_tenants(tenants: tuple[str, ...]) -> None:
     job = define(jobs := tanda.Jobs(middleware=[Tenants(*tenants)]))
     with FakeJobs(jobs) as fake, pytest.raises(tanda.InvalidArgumentError, match=r"globex.*acme"):
-        jobs.send_batch("b", [job.message()] * 2, then=job.message())
+        jobs.send_batch("b", [job.message(), job.message()], then=job.message())
     assert fake.sent == []
 
 
@@ -60,7 +66,7 @@ def test_an_asyncio_middleware_sets_the_tenant() -> None:
     with AsyncFakeJobs(jobs) as fake:
         asyncio.run(job.send())
         asyncio.run(jobs.send_batch("b", [job.message()], then=job.message()))
-    assert [it.message for it in fake.sent] == [job.options(tenant="acme").message()] * 3
+    assert [it.message for it in fake.sent] == [message_of("acme")] * 3
 
 
 def test_a_send_has_its_own_headers() -> None:

@@ -2,17 +2,17 @@
 
 import asyncio
 import ssl
-from base64 import b64encode
+from base64 import b64decode, b64encode
 from concurrent import futures
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any
 
 import tanda
-from tanda.jobs import Cron, Every, Middleware
+from tanda.jobs import Cron, Every, Middleware, SendManyError, Sent
 
 from . import typed_job
-from .context import Context, emit, in_seconds
+from .context import Context, emit, in_seconds, results_json
 from .fila_ops import to_throttle
 
 _letters = ContextVar("letters", default="")
@@ -145,7 +145,34 @@ async def send(context: Context, jobs: _Handle, args: Any, **options: Any) -> ob
 
 
 async def message(context: Context, jobs: _Handle, args: Any, **options: Any) -> object:
-    created = jobs.select(**options).message(**args)
+    return _to_suite(jobs.select(**options).message(**args))
+
+
+async def prepare(context: Context, jobs: _Handle, args: Any, **options: Any) -> object:
+    return _to_suite(await context.call(jobs.select(**options).prepare, **args))
+
+
+async def send_message(context: Context, jobs: _Handle, message: dict[str, Any]) -> object:
+    fields = message | {"payload": b64decode(message["payload"])}
+    return _receipt(await context.call(jobs.jobs.send_message, tanda.fila.Message(**fields)))
+
+
+async def send_many(context: Context, jobs: _Handle, items: list[dict[str, Any]]) -> object:
+    def create(args: Any, **options: Any) -> object:
+        return jobs.select(**options).message(**args)
+
+    try:
+        results = await context.call(jobs.jobs.send_many, (create(**it) for it in items))
+    except SendManyError as error:
+        results = error.results
+    return results_json(results, _receipt)
+
+
+def _receipt(sent: Sent) -> object:
+    return {"id": str(sent.id), "duplicate": sent.duplicate}
+
+
+def _to_suite(created: tanda.fila.Message) -> object:
     fields = "queue", "headers", "fairness_key", "idempotency_key"
     payload = b64encode(created.payload).decode()
     return {"payload": payload, **{it: getattr(created, it) for it in fields}}

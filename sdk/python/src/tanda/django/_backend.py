@@ -73,18 +73,18 @@ class TandaBackend(BaseTaskBackend):
         result_id = str(uuid4()) if self._on_commit.must_wait(task.module_path) else None
         call = Call(result.args, result.kwargs)
         definition, fields = self._definitions.prepare(task, call, result_id)
-        message = definition.options(delay=_delay(task)).message(**fields)
+        definition = definition.options(delay=_delay(task))
         if result_id:
             result = replace(result, id=result_id)
-            self._send_on_commit(message, result)
+            # The middleware runs now, because it may read the state of the request.
+            self._send_on_commit(definition.message(**fields), result)
         else:
-            result = replace(result, id=str(self.jobs.send_message(message).id))
+            result = replace(result, id=str(definition.send(**fields).id))
             signals.task_enqueued.send(type(self), task_result=result)
         return result
 
     def _send_on_commit(self, message: Message, result: TaskResult) -> None:
         jobs, task = self.jobs, result.task
-        message = jobs._through_middleware(message)  # It may read the state of the request.
         encode_message(message)  # Raises the errors that need no broker.
         self._on_commit.defer(
             f"the task {task.module_path} with the ID {result.id}",

@@ -8,6 +8,7 @@ from ..fila import Delivery
 from ..jobs import Jobs, Middleware
 from ..jobs._dispatcher import _UNKNOWN_DELAY, Dispatcher
 from ..jobs._spec import Spec
+from ..jobs._tenant_runs import TenantRuns
 
 type OtherOwner = Callable[[str, Mapping[str, str]], str | None]
 """Given a job's queue and headers, returns the alias of another backend that must run it."""
@@ -19,7 +20,7 @@ class BackendJobs(Jobs):
         self._other_owner = other_owner
 
     def _dispatcher(self, queue: str, specs: list[Spec]) -> Dispatcher:
-        return _Dispatcher(queue, specs, self._middleware, self._other_owner)
+        return _Dispatcher(queue, specs, self._middleware, self._runs, self._other_owner)
 
 
 class _Dispatcher(Dispatcher):
@@ -30,9 +31,10 @@ class _Dispatcher(Dispatcher):
         queue: str,
         specs: Iterable[Spec],
         middleware: Sequence[Middleware],
+        runs: TenantRuns,
         other_owner: OtherOwner,
     ) -> None:
-        super().__init__(queue, specs, middleware)
+        super().__init__(queue, specs, middleware, runs)
         self._other_owner = other_owner
 
     def handle(self, delivery: Delivery) -> object:

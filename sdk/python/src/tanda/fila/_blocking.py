@@ -1,10 +1,11 @@
 """The blocking client, a facade of the asyncio client."""
 
+import asyncio
 import atexit
 import functools
 import inspect
 import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from time import monotonic
 from typing import TYPE_CHECKING, Self, Unpack
@@ -131,6 +132,19 @@ class Producer:
         batch = list(messages)  # A slow generator must not run on the event loop.
         backend = self._backends.current()
         return backend.pipeline.after(lambda: backend.client.producer.send_batch(batch))
+
+    def _send_each(
+        self, messages: Sequence[Message], seconds: float | None, reason: str
+    ) -> list[Receipt | BaseException]:
+        """Send the messages concurrently, each like `send` or `_send_within`."""
+        backend = self._backends.current()
+        producer = backend.client.producer
+        send: Callable[[Message], Awaitable[Receipt]] = producer.send
+        if seconds is not None:
+            send = functools.partial(producer._send_within, seconds=seconds, reason=reason)
+        return backend.pipeline.after(
+            lambda: asyncio.gather(*map(send, messages), return_exceptions=True)
+        )
 
     def _send_within(self, message: Message, seconds: float, reason: str) -> Receipt:
         """Like `send`, but without a span, and fail with `reason` after `seconds`."""

@@ -36,7 +36,7 @@ class _Fields(TypedDict, total=False):
     ttl: Duration | None
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, weakref_slot=True)
 class Message:
     """A message to enqueue. A `str` payload is encoded as UTF-8.
 

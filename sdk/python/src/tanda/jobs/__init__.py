@@ -15,6 +15,7 @@ from ._asyncio import AsyncDefinition, AsyncJobs
 from ._blocking import Definition, Jobs
 from ._control import JobState, StoredJob
 from ._job import AsyncJob, Job
+from ._many import SendManyError
 from ._middleware import Middleware, Send
 from ._registry import Sent
 from ._schedules import Cron, Every, ScheduleEntry
@@ -36,6 +37,7 @@ __all__ = [
     "Middleware",
     "ScheduleEntry",
     "Send",
+    "SendManyError",
     "SendOptions",
     "Sent",
     "StoredJob",

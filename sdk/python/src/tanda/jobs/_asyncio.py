@@ -15,8 +15,9 @@ from ._batch import Batch, with_batch_tenant
 from ._control import JobState, StoredJob
 from ._endpoint import client_arguments
 from ._job import AsyncJob
+from ._many import Windows
 from ._middleware import Middleware, nested_async
-from ._outgoing import Outgoing
+from ._outgoing import Outgoing, TenantRule
 from ._polling import Polling
 from ._registry import Registry, Sent
 from ._schedules import ScheduleEntry, ScheduleList, When
@@ -60,22 +61,26 @@ class AsyncJobs(Registry):
 
     async def send_message(self, message: Message) -> Sent:
         """See `Jobs.send_message`."""
-        if not self._middleware:
+        return await self._send(message, "kept")
+
+    async def send_many(self, messages: Iterable[Message]) -> list[Sent]:
+        """See `Jobs.send_many`."""
+
+        async def send(message: Message) -> Sent:
+            message = await self._chain.prepare_once_async(message)
             return Sent(message, await self._sender.send(message))
-        outgoing = Outgoing(message)
-        send, receipt = outgoing.send, None
-        async with nested_async(it.send(send) for it in self._middleware):
-            message = outgoing.message()
-            receipt = await self._sender.send(message)
-            send.id = receipt.id
-        return Sent(message, receipt)
+
+        windows = Windows(messages)
+        for window in windows:
+            windows.record(await asyncio.gather(*map(send, window), return_exceptions=True))
+        return windows.sent
 
     async def send_batch(
         self, name: Key, messages: Iterable[Message], *, then: Message | None = None
     ) -> JobBatch:
         """See `Jobs.send_batch`."""
-        jobs = [await self._through_middleware(it) for it in messages]
-        then = then and await self._through_middleware(with_batch_tenant(then, jobs))
+        jobs = [await self._chain.prepare_once_async(it) for it in messages]
+        then = then and with_batch_tenant(await self._chain.prepare_once_async(then), jobs)
         return await self._sender.send_batch(Batch(name, jobs, then))
 
     async def status(self, handle: str) -> JobState:
@@ -95,6 +100,8 @@ class AsyncJobs(Registry):
     ) -> list[str]:
         """See `Jobs.set_schedules`."""
         declared = ScheduleList(application, schedules)
+        for name, entry in declared.entries.items():
+            declared.entries[name] = await self._chain.prepare_schedule_async(entry)
         return await self._sender.in_thread(self._control.set_schedules, declared)
 
     async def run(self, **options: Unpack[WorkerOptions]) -> None:
@@ -125,27 +132,37 @@ class AsyncJobs(Registry):
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
-    async def _through_middleware(self, message: Message) -> Message:
-        outgoing = Outgoing(message)
-        async with nested_async(it.send(outgoing.send) for it in self._middleware):
-            pass
-        return outgoing.message()
+    async def _send(self, message: Message, rule: TenantRule) -> Sent:
+        if self._chain.changes_nothing(rule):
+            return Sent(message, await self._sender.send(message))
+        outgoing = Outgoing(message, rule)
+        send, receipt = outgoing.send, None
+        async with nested_async(it.send(send) for it in self._middleware):
+            message = outgoing.message()
+            receipt = await self._sender.send(message)
+            send.id = receipt.id
+        return Sent(message, receipt)
 
 
 class AsyncDefinition[**P](BaseDefinition[P]):
     """A named job, as `AsyncJobs.define` returns it."""
 
     def __init__(self, jobs: AsyncJobs, spec: Spec) -> None:
-        super().__init__(spec, jobs._check_arguments)
+        super().__init__(spec, jobs._check_arguments, jobs._chain, jobs._runs)
         self._jobs = jobs
 
     async def send(self, /, *args: P.args, **kwargs: P.kwargs) -> Sent:
         """See `Definition.send`."""
-        return await self._jobs.send_message(self.message(*args, **kwargs))
+        return await self._jobs._send(self._encode(args, kwargs), self._tenant_rule())
+
+    async def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> Message:
+        """See `Definition.prepare`."""
+        return await self._chain.prepare_async(self._encode(args, kwargs), self._tenant_rule())
 
     async def schedule(self, name: Key, when: When, /, *args: P.args, **kwargs: P.kwargs) -> None:
         """See `Definition.schedule`."""
         jobs, entry = self._jobs, self.schedule_entry(name, when, *args, **kwargs)
+        entry = await self._chain.prepare_schedule_async(entry, self._tenant_rule())
         await jobs._sender.in_thread(jobs._control.schedule, entry)
 
     async def waiting(self, limit: int = 100) -> list[StoredJob]:

@@ -7,15 +7,16 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Concatenate, Self, Unpack, cast
 
 from .._arguments import Duration, Key, invalid
-from ..fila import Message
+from ..fila import Message, Receipt
 from ..fila._run import _Group
 from ..management import JobBatch, Management
 from ._batch import Batch, with_batch_tenant
 from ._control import JobState, StoredJob
 from ._endpoint import client_arguments
 from ._job import Job
+from ._many import Windows
 from ._middleware import Middleware, nested
-from ._outgoing import Outgoing
+from ._outgoing import Outgoing, TenantRule
 from ._polling import Polling
 from ._registry import Registry, Sent
 from ._schedules import ScheduleEntry, ScheduleList, When
@@ -83,16 +84,25 @@ class Jobs(Registry):
         return decorate
 
     def send_message(self, message: Message) -> Sent:
-        """Send the result of a definition's `message`, and return once it is on disk."""
-        if not self._middleware:
-            return Sent(message, self._sender.send(message))
-        outgoing = Outgoing(message)
-        send, receipt = outgoing.send, None
-        with nested(it.send(send) for it in self._middleware):
-            message = outgoing.message()
-            receipt = self._sender.send(message)
-            send.id = receipt.id
-        return Sent(message, receipt)
+        """Send the result of a definition's `prepare`, and return once it is on disk.
+
+        The middleware wraps the send, but a message that has a tenant keeps it.
+        """
+        return self._send(message, "kept")
+
+    def send_many(self, messages: Iterable[Message]) -> list[Sent]:
+        """Send the results of `message` or `prepare` in windows of 256.
+
+        The call stops after the first window in which a send fails, and raises a `SendManyError`
+        that says which jobs were stored.
+        """
+        windows = Windows(map(self._chain.prepare_once, messages))
+        for window in windows:
+            results = zip(window, self._sender.send_each(window), strict=True)
+            windows.record(
+                [Sent(job, it) if isinstance(it, Receipt) else it for job, it in results]
+            )
+        return windows.sent
 
     def send_batch(
         self, name: Key, messages: Iterable[Message], *, then: Message | None = None
@@ -102,8 +112,8 @@ class Jobs(Registry):
         If a send fails, the call raises its error and does not close the batch. If all jobs have
         idempotency keys, the call is safe to repeat.
         """
-        jobs = [self._through_middleware(it) for it in messages]
-        then = then and self._through_middleware(with_batch_tenant(then, jobs))
+        jobs = [self._chain.prepare_once(it) for it in messages]
+        then = then and with_batch_tenant(self._chain.prepare_once(then), jobs)
         return self._sender.send_batch(Batch(name, jobs, then))
 
     def status(self, handle: str) -> JobState:
@@ -133,7 +143,10 @@ class Jobs(Registry):
         the same name and job, and no other tenant. Any other schedule with a listed name fails the
         call before it changes anything. Repeating it neither skips nor repeats an occurrence.
         """
-        return self._control.set_schedules(ScheduleList(application, schedules))
+        declared = ScheduleList(application, schedules)
+        for name, entry in declared.entries.items():
+            declared.entries[name] = self._chain.prepare_schedule(entry)
+        return self._control.set_schedules(declared)
 
     def run(self, **options: Unpack[WorkerOptions]) -> None:
         """Run jobs until SIGTERM or SIGINT; see `tanda.jobs.WorkerOptions`.
@@ -175,23 +188,32 @@ class Jobs(Registry):
         self._workers.add(worker := Worker(self._sender, *self._worker_arguments(options)))
         return worker
 
-    def _through_middleware(self, message: Message) -> Message:
-        outgoing = Outgoing(message)
-        with nested(it.send(outgoing.send) for it in self._middleware):
-            pass
-        return outgoing.message()
+    def _send(self, message: Message, rule: TenantRule) -> Sent:
+        if self._chain.changes_nothing(rule):
+            return Sent(message, self._sender.send(message))
+        outgoing = Outgoing(message, rule)
+        send, receipt = outgoing.send, None
+        with nested(it.send(send) for it in self._middleware):
+            message = outgoing.message()
+            receipt = self._sender.send(message)
+            send.id = receipt.id
+        return Sent(message, receipt)
 
 
 class Definition[**P](BaseDefinition[P]):
     """A named job, as `Jobs.define` returns it. Its methods take the handler's arguments."""
 
     def __init__(self, jobs: Jobs, spec: Spec) -> None:
-        super().__init__(spec, jobs._check_arguments)
+        super().__init__(spec, jobs._check_arguments, jobs._chain, jobs._runs)
         self._jobs = jobs
 
     def send(self, /, *args: P.args, **kwargs: P.kwargs) -> Sent:
         """Send a job, and return once it is on disk. A missing queue is created."""
-        return self._jobs.send_message(self.message(*args, **kwargs))
+        return self._jobs._send(self._encode(args, kwargs), self._tenant_rule())
+
+    def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> Message:
+        """Pass a job through the middleware, and return its message, such as for an outbox."""
+        return self.message(*args, **kwargs)
 
     def schedule(self, name: Key, when: When, /, *args: P.args, **kwargs: P.kwargs) -> None:
         """Create or change the queue's schedule `name`, which sends this job at set times.
@@ -199,7 +221,8 @@ class Definition[**P](BaseDefinition[P]):
         `when` is a cron pattern in UTC, or an interval. `Cron` and `Every` have further options.
         The call fails if the schedule belongs to another tenant or job.
         """
-        self._jobs._control.schedule(self.schedule_entry(name, when, *args, **kwargs))
+        entry = self.schedule_entry(name, when, *args, **kwargs)
+        self._jobs._control.schedule(self._chain.prepare_schedule(entry, self._tenant_rule()))
 
     def waiting(self, limit: int = 100) -> list[StoredJob]:
         """Return jobs that wait for a run. The option `tenant` selects those of one tenant."""

@@ -3,6 +3,7 @@
 import inspect
 import random
 from collections.abc import Awaitable, Iterable, Sequence
+from contextlib import nullcontext
 from functools import partial
 from math import inf
 
@@ -15,20 +16,26 @@ from ._job import AsyncJob, Job, current_tenant
 from ._middleware import Middleware, nested, nested_async
 from ._queues import QueueSettings
 from ._spec import Spec
+from ._tenant_runs import TenantRuns
 
 _UNKNOWN_DELAY = 8, 12
+_UNWRAPPED = nullcontext()
+"""It takes less CPU time than an empty stack of middleware."""
 
 
 class Dispatcher:
     """Its handlers raise each failure, which the Fila worker logs and settles."""
 
-    def __init__(self, queue: str, specs: Iterable[Spec], middleware: Sequence[Middleware]) -> None:
+    def __init__(
+        self, queue: str, specs: Iterable[Spec], middleware: Sequence[Middleware], runs: TenantRuns
+    ) -> None:
         self.queue = queue
         self._specs = {name: spec for spec in specs for name in spec.names}
         self.plans = {
             name: Plan(it.name, it.retries, it.timeout) for name, it in self._specs.items()
         }
         self._middleware = middleware
+        self._runs = runs
         self._ceiling = inf
         self._log = Log()
 
@@ -46,10 +53,12 @@ class Dispatcher:
         if (spec := self._specs.get(delivery.headers.get(NAME_HEADER, ""))) is None:
             return delivery.postpone(*self._postponement(delivery))
         job = self._begin(spec, delivery)
-        if not self._middleware:
-            return spec.handler(job, **job.args)
-        with nested(it.run(job) for it in self._middleware):
-            run_blocking(partial(spec.handler, **job.args), job)
+        self._runs.add(job)
+        try:
+            with nested(it.run(job) for it in self._middleware) if self._middleware else _UNWRAPPED:
+                run_blocking(partial(spec.handler, **job.args), job)
+        finally:
+            self._runs.remove(job)
         return None
 
     def handle_async(self, delivery: AsyncDelivery) -> Awaitable[object]:
@@ -57,11 +66,17 @@ class Dispatcher:
         if (spec := self._specs.get(delivery.headers.get(NAME_HEADER, ""))) is None:
             return delivery.postpone(*self._postponement(delivery))
         job = self._begin(spec, delivery)
-        return self._run_wrapped(spec, job) if self._middleware else _start(spec, job)
+        is_plain = not (self._middleware or job.tenant)
+        return _start(spec, job) if is_plain else self._run_wrapped(spec, job)
 
     async def _run_wrapped(self, spec: Spec, job: AsyncJob) -> None:
-        async with nested_async(it.run(job) for it in self._middleware):
-            await run_async(partial(_start, spec), job)
+        scopes = (it.run(job) for it in self._middleware)
+        self._runs.add(job)
+        try:
+            async with nested_async(scopes) if self._middleware else _UNWRAPPED:
+                await run_async(partial(_start, spec), job)
+        finally:
+            self._runs.remove(job)
 
     def _begin[D: (Delivery, AsyncDelivery)](self, spec: Spec, delivery: D) -> Job[D]:
         attempts = spec.retries.attempts

@@ -41,7 +41,11 @@ class Middleware:
     """
 
     def send(self, send: Send) -> Scope:
-        """Wrap a send. For a job of a batch, the block ends before the job is sent."""
+        """Wrap a send.
+
+        For `prepare`, `message`, a schedule, a batch and `send_many`, the block ends before the
+        job is sent. A schedule takes only the tenant from it.
+        """
         return nullcontext()
 
     def run(self, job: Job[Any]) -> Scope:
@@ -54,7 +58,10 @@ def nested(scopes: Iterable[Scope]) -> Iterator[None]:
     with ExitStack() as stack:
         for scope in scopes:
             if not isinstance(scope, AbstractContextManager):
-                raise TypeError(f"a middleware returned {scope!r}; use @contextmanager")
+                raise TypeError(
+                    f"a middleware returned {scope!r}; use @contextmanager, or with AsyncJobs, "
+                    "await `prepare` instead of calling `message`"
+                )
             stack.enter_context(scope)
         yield
 

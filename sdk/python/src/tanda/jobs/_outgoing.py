@@ -1,19 +1,25 @@
 """A message on its way through the send middleware, which may change its headers and tenant."""
 
 from dataclasses import replace
+from typing import Literal
 
 from .._arguments import Key, invalid, to_key
+from .._errors import InvalidArgumentError
 from ..fila import Message
 from ._format import NAME_HEADER, UNIQUE_HEADER, rescoped
 from ._middleware import Send
 
+type TenantRule = Literal["open", "kept", "required"]
+"""The middleware decides the tenant, cannot change one that is set, or must leave one."""
+
 
 class Outgoing:
-    def __init__(self, message: Message) -> None:
+    def __init__(self, message: Message, rule: TenantRule) -> None:
         headers = dict(message.headers or {})
         if NAME_HEADER not in headers:
             raise invalid("the message", message, "create it with a definition's `message`")
         self._original = message
+        self._rule = rule
         self._headers = headers
         self.send = Send(headers[NAME_HEADER], message.queue, tenant_of(message), headers)
         """What the middleware sees."""
@@ -22,7 +28,15 @@ class Outgoing:
         """Return the message with the middleware's changes."""
         # A middleware that assigns new headers must not drop the job's name.
         message = replace(self._original, headers=self._headers | self.send.headers)
-        return with_tenant(message, _to_tenant(self.send.tenant))
+        kept = tenant_of(self._original) if self._rule == "kept" else ""
+        tenant = kept or _to_tenant(self.send.tenant)
+        if self._rule == "required" and not tenant:
+            raise InvalidArgumentError(
+                f"the job {self.send.name!r} has no tenant, because a ThreadPoolExecutor's thread "
+                "does not inherit that of a running handler; use `send_many`, or pass "
+                '`tenant=job.tenant`, or `tenant=""` for none'
+            )
+        return with_tenant(message, tenant)
 
 
 def tenant_of(message: Message) -> str:

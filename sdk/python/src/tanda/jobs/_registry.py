@@ -9,6 +9,7 @@ from .._arguments import invalid, require_count
 from .._errors import InvalidArgumentError
 from ..fila import Message, Receipt
 from ..management import Management
+from ._chain import SendChain
 from ._control import Control
 from ._dispatcher import Dispatcher
 from ._format import Handle
@@ -16,6 +17,7 @@ from ._middleware import Middleware
 from ._queues import Queues
 from ._roster import Roster
 from ._spec import Spec, check_names
+from ._tenant_runs import TenantRuns
 from ._worker import WorkerOptions
 
 is_command_importing = ContextVar("tanda.is_command_importing", default=False)
@@ -64,6 +66,8 @@ class Registry:
         for it in self._middleware:
             if not isinstance(it, Middleware):
                 raise invalid("a middleware", it, "pass an instance of tanda.jobs.Middleware")
+        self._chain = SendChain(self._middleware)
+        self._runs = TenantRuns()
 
     def _add(self, spec: Spec) -> Spec:
         for name in spec.names:
@@ -101,4 +105,4 @@ class Registry:
         return dispatchers, self._queues, self._roster, work
 
     def _dispatcher(self, queue: str, specs: list[Spec]) -> Dispatcher:
-        return Dispatcher(queue, specs, self._middleware)
+        return Dispatcher(queue, specs, self._middleware, self._runs)

@@ -64,6 +64,28 @@ class Sender(_BaseSender):
                 raise
         return self._send(wait.repeat(partial(queues.recreate, message, wait)), wait)
 
+    def send_each(self, messages: list[Message]) -> list[Receipt | BaseException]:
+        """Send the messages concurrently. They share the time limit of one send."""
+        wait = self._wait()
+        try:
+            producer = wait.repeat(partial(self.client, wait)).producer
+        except TandaError as error:
+            return [error] * len(messages)
+        adapted = self._adapt_each(messages, wait)
+        valid = [it for it in adapted if isinstance(it, Message)]
+        seconds = wait.limit and wait.remaining
+        receipts = iter(producer._send_each(valid, seconds, wait.overdue(_SENDING)))
+        results = [next(receipts) if isinstance(it, Message) else it for it in adapted]
+        for index, result in enumerate(results):
+            if isinstance(result, ServerError) and is_missing_queue(result):
+                try:  # A single send creates the queue again.
+                    results[index] = self.send(messages[index])
+                except TandaError as error:
+                    results[index] = error
+                    if error.retryable:
+                        break
+        return results
+
     def send_batch(self, batch: Batch) -> JobBatch:
         wait = self._wait()
         arguments = wait.repeat(partial(batch.prepare, self._queues, wait))
@@ -84,6 +106,21 @@ class Sender(_BaseSender):
 
     def _wait(self) -> Wait:
         return Wait(self._limit, has_connected=bool(self._clients))
+
+    def _adapt_each(self, messages: list[Message], wait: Wait) -> list[Message | TandaError]:
+        queues = self._queues
+        results: list[Message | TandaError] = []
+        for it in messages:
+            try:
+                results.append(
+                    queues.adapt_cached(it) or wait.repeat(partial(queues.adapt, it, wait))
+                )
+            except TandaError as error:
+                # After an outage, each further message would wait as long again.
+                results += [error] * (len(messages) - len(results) if error.retryable else 1)
+                if error.retryable:
+                    break
+        return results
 
     def _send(self, message: Message, wait: Wait) -> Receipt:
         producer = (self._live() or wait.repeat(partial(self.client, wait))).producer

@@ -12,10 +12,13 @@ from .._options import PRIORITY_HEADER, TTL_HEADER
 from ..fila import Message
 from ..fila._message import check_headers
 from ..fila._retries import Retries
+from ._chain import SendChain
 from ._format import BATCH_HEADER, COST_HEADER, NAME_HEADER, UNIQUE_HEADER, scoped
 from ._job import current_tenant
+from ._outgoing import TenantRule
 from ._schedules import ScheduleEntry, When
 from ._signature import Signature
+from ._tenant_runs import TenantRuns
 
 # The headers that a send cannot set, each with what sets it.
 _OWN_HEADERS = {
@@ -125,13 +128,17 @@ class Spec:
 
 
 class BaseDefinition[**P]:
-    """The part of a definition that does no I/O."""
+    """The part of a definition that needs no broker."""
 
-    def __init__(self, spec: Spec, check_arguments: bool) -> None:
+    def __init__(
+        self, spec: Spec, check_arguments: bool, chain: SendChain, runs: TenantRuns
+    ) -> None:
         self.name = spec.name
         self.queue = spec.queue
         self._spec = spec
         self._check_arguments = check_arguments
+        self._chain = chain
+        self._runs = runs
         self._options: SendOptions = {}
 
     def options(self, **options: Unpack[SendOptions]) -> Self:
@@ -142,19 +149,26 @@ class BaseDefinition[**P]:
         return result
 
     def message(self, /, *args: P.args, **kwargs: P.kwargs) -> Message:
-        """Return the job as a message, for an outbox or a batch. The call does no I/O."""
-        arguments = self._spec.signature.bind(args, kwargs)
-        return self._spec.message(arguments, self._options, check=self._check_arguments)
+        """Like `prepare`, but never a coroutine. It fails if a send middleware is asynchronous."""
+        return self._chain.prepare(self._encode(args, kwargs), self._tenant_rule())
 
     def schedule_entry(
         self, name: Key, when: When, /, *args: P.args, **kwargs: P.kwargs
     ) -> ScheduleEntry:
         """Return the arguments of `schedule` as an item for `set_schedules`, without any I/O."""
-        message = self.message(*args, **kwargs)
+        message = self._encode(args, kwargs)
         return ScheduleEntry(to_key("name", name), when, message, self._spec.names[1:])
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name!r} in {self.queue!r}>"
+
+    def _encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Message:
+        arguments = self._spec.signature.bind(args, kwargs)
+        return self._spec.message(arguments, self._options, check=self._check_arguments)
+
+    def _tenant_rule(self) -> TenantRule:
+        is_unnamed = self._options.get("tenant") is None
+        return "required" if is_unnamed and self._runs.may_own_caller() else "open"
 
 
 def require_name(what: str, value: object) -> str:

@@ -73,6 +73,15 @@ class _Broker:
         self.sent.append(job := self._record(message))
         return Receipt(job.id.bytes, False)
 
+    def send_each(self, messages: builtins.list[Message]) -> builtins.list[Receipt | Exception]:
+        def attempt(message: Message) -> Receipt | Exception:
+            try:
+                return self.send(message)
+            except (LookupError, TypeError) as error:
+                return error
+
+        return [attempt(it) for it in messages]
+
     def send_batch(self, batch: Batch) -> JobBatch:
         for message in [*batch.messages, *filter(None, [batch.then])]:
             self.send(message)
@@ -184,7 +193,7 @@ class _Fake:
                     "sends itself a condition that ends it"
                 )
             spec = self._broker.spec(job.message)
-            yield job, Dispatcher(spec.queue, [spec], self._jobs._middleware)
+            yield job, Dispatcher(spec.queue, [spec], self._jobs._middleware, self._jobs._runs)
 
 
 class FakeJobs(_Fake):
