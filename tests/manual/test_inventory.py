@@ -24,8 +24,7 @@ CONTAINERS = "tests/manual/test_containers.py"
 BACKUP = "crates/cli/tests/cli/backup.rs"
 # The page, an excerpt of the block, and the test that reads it from the page.
 RUN_ELSEWHERE = [
-    ("guides/recipes/bulk-python.md", "ThreadPoolExecutor", BULK),
-    ("guides/recipes/bulk-python.md", "asyncio.gather", BULK),
+    ("guides/recipes/bulk-python.md", "send_many", BULK),
     ("guides/recipes/celery-batches.md", "from celery import", BATCHES),
     ("guides/recipes/celery-batches.md", "celery -A", BATCHES),
     ("guides/recipes/celery.md", "from celery import", CELERY),

@@ -1,5 +1,4 @@
 import signal
-from concurrent.futures import ThreadPoolExecutor
 
 import tanda
 
@@ -32,8 +31,7 @@ scanner.stop()
 scanner.wait()
 
 libraries = [str(it) for it in range(300)]
-with ThreadPoolExecutor(64) as threads:
-    list(threads.map(scan.send, libraries))
+jobs.send_many(scan.message(library) for library in libraries)
 print("waiting scans:", len(scan.waiting(1000)))
 
 

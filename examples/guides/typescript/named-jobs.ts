@@ -31,10 +31,7 @@ console.log("latest scan:", state);
 await scanner.stop();
 
 const libraries = Array.from({ length: 300 }, (_, index) => `${index}`);
-for (let start = 0; start < libraries.length; start += 256) {
-  const part = libraries.slice(start, start + 256);
-  await Promise.all(part.map((library) => jobs.send(scan, { library })));
-}
+await jobs.sendMany(libraries.map((library) => scan.entry({ library })));
 console.log("waiting scans:", (await jobs.list(scan, "waiting")).length);
 
 // A job without a key has no handle, so a dry run counts it.

@@ -49,5 +49,5 @@ def create_webhook(db: Connection, tenant: str, body: bytes) -> UUID:
     db.execute(
         "INSERT INTO webhooks (id, tenant, body) VALUES (%s, %s, %s)", (webhook_id, tenant, body)
     )
-    outbox.enqueue(db, deliver.options(tenant=tenant).message(webhook_id))
+    outbox.enqueue(db, deliver.options(tenant=tenant).prepare(webhook_id))
     return webhook_id

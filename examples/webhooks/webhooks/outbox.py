@@ -1,12 +1,13 @@
 """The transactional outbox: a job reaches the broker if, and only if, its transaction commits."""
 
 import logging
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Sequence
 
 import tanda
 from psycopg import Connection
 from psycopg.types.json import Jsonb
 from tanda.fila import Message
+from tanda.jobs import SendManyError, Sent
 
 BATCH_SIZE = 100
 
@@ -23,8 +24,7 @@ def enqueue(db: Connection, job: Message) -> None:
 
 def send_batch(db: Connection, jobs: tanda.Jobs) -> int:
     """Move the oldest jobs to the broker, and return how many it has confirmed."""
-    # Concurrent sends share their requests to the broker.
-    with db.transaction(), ThreadPoolExecutor(BATCH_SIZE) as threads:
+    with db.transaction():
         rows = db.execute(
             """SELECT id, queue, tenant, headers, payload FROM outbox WHERE send_at <= now()
                ORDER BY send_at LIMIT %s FOR UPDATE SKIP LOCKED""",
@@ -32,11 +32,17 @@ def send_batch(db: Connection, jobs: tanda.Jobs) -> int:
         ).fetchall()
         if not rows:
             return 0
-        sends = {}
-        for key, queue, tenant, headers, payload in rows:
-            job = Message(queue, payload, headers=headers, fairness_key=tenant, idempotency_key=key)
-            sends[key] = threads.submit(jobs.send_message, job)
-        errors = {key: it.exception() for key, it in sends.items() if it.exception()}
+        results: Sequence[Sent | BaseException]
+        try:
+            results = jobs.send_many(
+                Message(queue, payload, headers=headers, fairness_key=tenant, idempotency_key=key)
+                for key, queue, tenant, headers, payload in rows
+            )
+        except SendManyError as error:
+            results = error.results
+        # A row without a result was not sent, and stays.
+        sends = {row[0]: result for row, result in zip(rows, results, strict=False)}
+        errors = {key: it for key, it in sends.items() if not isinstance(it, Sent)}
         confirmed = [key for key in sends if key not in errors]
         db.execute("DELETE FROM outbox WHERE id = ANY(%s)", (confirmed,))
         if errors:

@@ -7,8 +7,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"tanda.invalid/guides/internal/example"
 	"tanda.invalid/tanda/jobs"
 	"tanda.invalid/tanda/manage"
@@ -102,13 +100,10 @@ func run(ctx context.Context) error {
 }
 
 func scanAll(ctx context.Context, client *jobs.Client, libraries []string) error {
-	var sends errgroup.Group // From golang.org/x/sync.
-	sends.SetLimit(256)
+	var entries []jobs.Entry
 	for _, library := range libraries {
-		sends.Go(func() error {
-			_, err := Scan.Send(ctx, client, ScanArgs{Library: library})
-			return err
-		})
+		entries = append(entries, Scan.Entry(ScanArgs{Library: library}))
 	}
-	return sends.Wait()
+	_, err := client.SendMany(ctx, entries...)
+	return err
 }
