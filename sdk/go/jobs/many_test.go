@@ -34,9 +34,10 @@ func TestSendManyReturnsTheFirstErrorAndAFakeKeepsTheOrder(t *testing.T) {
 }
 
 func TestAJobThatAMiddlewareDropsIsNeitherPreparedNorScheduled(t *testing.T) {
-	fake := NewFake(Middleware{Send: func(context.Context, fila.Message, SendFunc) (fila.Receipt, error) {
+	drop := func(context.Context, fila.Message, SendFunc) (fila.Receipt, error) {
 		return fila.Receipt{}, nil
-	}})
+	}
+	fake := NewFake(Middleware{Send: drop})
 	_, prepared := uniqueNote.Prepare(t.Context(), fake.Client, note{})
 	daily := manage.ScheduleSpec{Cron: "@daily"}
 	scheduled := uniqueNote.Schedule(t.Context(), fake.Client, "a", daily, note{})
