@@ -10,6 +10,7 @@ import { Arguments, andThen } from "./arguments.js";
 import { scoped } from "./keys.js";
 import type {
   Job,
+  JobEntry,
   JobHandler,
   JobMessage,
   JobOptions,
@@ -17,6 +18,7 @@ import type {
   Received,
   ScheduleEntry,
   ScheduleOptions,
+  SendOptions,
 } from "./model.js";
 import type { StandardSchema } from "./schema.js";
 
@@ -106,14 +108,19 @@ export class JobDefinition<Input, Args = Received<Input>> {
   }
 
   /**
-   * Builds the job's message, which `Jobs.sendMessage` sends, for example from an outbox. The call
-   * cannot await an asynchronous schema. It skips such a schema, and throws if `unique` or an
-   * argument such as a `Date` depends on it.
+   * Like `Jobs.prepare`, for code that has no client, and so no middleware. The call cannot await
+   * an asynchronous schema. It skips such a schema, and throws if `unique` or an argument such as a
+   * `Date` depends on it.
    */
   message(args: Input, options: MessageOptions = {}): JobMessage {
     const encoded = this.#arguments.encodeNow(args);
     if (this.options.unique && !("args" in encoded)) throw this.#arguments.asynchronous();
     return this.#build(encoded, options);
+  }
+
+  /** Returns the arguments of `Jobs.send` as an item for `Jobs.sendMany`. */
+  entry(args: Input, options: SendOptions = {}): JobEntry {
+    return { definition: this, args, options };
   }
 
   /** Returns the arguments of `Jobs.schedule` as an item for `Jobs.setSchedules`. */

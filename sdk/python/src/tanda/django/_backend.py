@@ -72,18 +72,18 @@ class TandaBackend(BaseTaskBackend):
         result_id = str(uuid4()) if transactions else None
         call = Call(result.args, result.kwargs)
         definition, fields = self._definitions.prepare(task, call, result_id)
-        message = definition.options(delay=_delay(task)).message(**fields)
+        definition = definition.options(delay=_delay(task))
         if result_id:
             result = replace(result, id=result_id)
-            self._defer(message, result).wait_for(transactions)
+            # The middleware runs now, because it may read the state of the request.
+            self._defer(definition.message(**fields), result).wait_for(transactions)
         else:
-            result = replace(result, id=str(self.jobs.send_message(message).id))
+            result = replace(result, id=str(definition.send(**fields).id))
             signals.task_enqueued.send(type(self), task_result=result)
         return result
 
     def _defer(self, message: Message, result: TaskResult) -> DeferredSend:
         jobs, task = self.jobs, result.task
-        message = jobs._through_middleware(message)  # It may read the state of the request.
         encode_message(message)  # Raises the errors that need no broker.
 
         def send() -> None:
