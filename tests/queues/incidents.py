@@ -31,6 +31,10 @@ def run(job: tanda.Job, fault: str = "") -> None:
         raise RuntimeError("HTTP 503")
 
 
+def refund(job: tanda.Job, cents: int) -> None:
+    raise AssertionError("no worker has this handler")
+
+
 def define(jobs: tanda.Jobs, queue: str, name: str = "work"):
     return jobs.define(f"{queue}-{name}", queue=queue, **OPTIONS)(run)
 
@@ -61,9 +65,10 @@ def supervisor() -> None:
 
 def faulty() -> None:
     worker, sender = tanda.Jobs(URL), tanda.Jobs(URL)
-    queues = ["hung", "flood", "outage", "missing", "mixed"]
+    queues = ["hung", "flood", "outage", "missing", "older", "mixed"]
     work = {it: define(sender, it) for it in [*queues, "poison", "wrong"]}
     new, sms = define(sender, "missing", "pdf"), define(sender, "mixed", "sms")
+    newer = tanda.Jobs(URL).define("older-work", queue="older", **OPTIONS)(refund)
     for queue in queues:
         jobs = tanda.Jobs(URL)
         define(jobs, queue)
@@ -85,6 +90,7 @@ def faulty() -> None:
             it.options(tenant=tenant).send(fault=faults.get(queue, ""))
         if number % 5 == 0:
             new.options(tenant=tenant, ttl=3600).send()
+            newer.options(tenant=tenant, ttl=3600).send(cents=500)
             sms.options(tenant=tenant).send(fault="raise")
 
 

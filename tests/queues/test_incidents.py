@@ -28,6 +28,7 @@ FAULTS = {
     "hung": ({"consumer_not_acking"}, "has not acknowledged"),
     "outage": ({"retrying", "backoff"}, "HTTP 503"),
     "missing": ({"missing_handler"}, 'no handler for jobs of type "missing-pdf"'),
+    "older": ({"missing_handler"}, 'do not know the argument "cents" of type "older-work"'),
     "poison": ({"worker_lost"}, 'of type "poison-work" has lost its worker'),
     "mixed": ({"failing_type"}, 'type "mixed-sms" have failed'),
 }
@@ -92,7 +93,7 @@ def test_each_incident_is_listed_with_its_cause(stage, options):
     assert items["poison"]["subject"]["message_id"] in items["poison"]["cause"]
 
     status = broker.tanda("status", status=STUCK)
-    for queue in ("outage", "missing", "poison", "mixed"):
+    for queue in ("outage", "missing", "older", "poison", "mixed"):
         codes, words = FAULTS[queue]
         findings = broker.api("GET", f"queues/{queue}/explain")["findings"]
         (finding,) = [it for it in findings if it["code"] in codes]

@@ -79,7 +79,8 @@ def test_an_empty_idempotency_key_drops_no_job(jobs, name):
 
 
 def test_an_option_that_the_queue_would_ignore_fails(jobs, broker, name):
-    broker.api(f"tanda/queues/{name}/settings", "POST", {"dedup-key": ["header:other"]})
+    classic = {"queue-type": "classic", "dead-letter-queue": True, "max-priority": 9}
+    broker.api(f"tanda/queues/{name}/settings", "POST", classic | {"dedup-key": ["header:other"]})
     before = settings(broker, name)
     jobs.define("plain", name)
     jobs.define("single", name, unique=True)

@@ -111,7 +111,7 @@ def test_a_conflict_fails_the_call_before_any_change(jobs, broker, name):
 
 
 def test_a_refused_schedule_deletes_nothing(jobs, broker, name):
-    broker.api(f"tanda/queues/{name}/settings", "POST", {})
+    broker.api(f"tanda/queues/{name}/settings", "POST", {"max-priority": 0})
     jobs.define("a", name)
     declare(jobs, name, entry("old")).ok()
     assert (
