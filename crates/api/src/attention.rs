@@ -133,6 +133,9 @@ pub struct AttentionSubject {
     /// The type of the jobs that fail, lose their worker or have no handler.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub job_type: Option<String>,
+    /// An argument of `job_type` that the workers do not know.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub argument: Option<String>,
     /// The start of the latest error. It needs the permission to consume.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,

@@ -608,7 +608,7 @@ fn a_copy_that_cannot_catch_up_ends() {
             let request = QueueRequest::Publish(batch(&messages));
             w.handle(1, Request::Queue(build::reply_to(CONN, 0), request));
             w.copy_chunk();
-            // The slower publisher sends once in each round trip, and the faster one for each chunk.
+            // The slower publisher sends once in each round trip, and the faster for each chunk.
             if moves {
                 w.store_read_chunks();
             }

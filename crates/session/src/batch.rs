@@ -66,6 +66,7 @@ impl<K: Copy + PartialEq> Batch<K> {
     /// Adds a complete message, extending the last segment if possible.
     pub(crate) fn push(&mut self, mut item: PublishItem, segment: Segment<K>) {
         item.mandatory = segment.mandatory;
+        item.ignores_queues = segment.first_tag.is_none();
         self.confirm |= segment.first_tag.is_some();
         let joins = self.joins(segment.kind, segment.mandatory).is_some();
         match self.segments.last_mut() {
@@ -82,20 +83,10 @@ impl<K: Copy + PartialEq> Batch<K> {
 impl<K> Batch<K> {
     /// Splits the batch into the state to keep and the request to send.
     pub(crate) fn into_request(
-        mut self,
+        self,
         vhost: VhostId,
         blockable: Option<ConnId>,
     ) -> (Published<K>, PublishBatch) {
-        if self.segments.iter().any(|it| it.first_tag.is_none())
-            && self.segments.iter().any(|it| it.first_tag.is_some())
-        {
-            let mut items = self.items.iter_mut();
-            for segment in &self.segments {
-                for item in items.by_ref().take(segment.count) {
-                    item.ignores_queues |= segment.first_tag.is_none();
-                }
-            }
-        }
         let data = Bytes::from(self.data);
         let published = Published {
             data: data.clone(),

@@ -137,9 +137,7 @@ impl<D: Disk> GroupMembership<D> {
     fn with_group(&mut self, cx: &mut Cx<'_, D>, change: impl FnOnce(&mut Group)) {
         match cx.io(&self.peers) {
             Some(mut io) => self.replication.with(&mut io, change),
-            None => self
-                .replication
-                .with_closed_log(&self.peers, cx.out, change),
+            None => (self.replication).with_closed_log(&self.peers, cx.out, change),
         }
     }
 

@@ -109,8 +109,8 @@ impl Timers<'_> {
         }
     }
 
-    /// A log before format version 7 has no expiries of deduplication keys. The leader does not know
-    /// which expired keys its followers still have, so it logs one expiry for each queue.
+    /// A log before format version 7 has no expiries of deduplication keys. The leader does not
+    /// know which expired keys its followers still have, so it logs one expiry for each queue.
     pub(crate) fn log_earlier_expiries(&mut self, cx: &mut Cx<'_>) {
         let Some((_, from)) = self.core.agenda().earlier_expiries else {
             return;
@@ -140,7 +140,7 @@ impl Timers<'_> {
             let Some((_, key)) = first.filter(|it| it.0 <= cx.now).cloned() else {
                 break;
             };
-            let mut control = queue.state.control(key.as_deref());
+            let mut control = queue.control(key.as_deref());
             control.pause = None;
             self.core.set_control(cx, index, key.as_deref(), control);
         }

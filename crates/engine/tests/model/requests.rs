@@ -143,8 +143,8 @@ impl Model {
         None
     }
 
-    /// Dead-letters the oldest ready or delayed messages while the queue is over its limit. Messages
-    /// blocked by their group are skipped.
+    /// Dead-letters the oldest ready or delayed messages while the queue is over its limit.
+    /// Messages blocked by their group are skipped.
     pub(crate) fn drop_heads(&mut self, name: &str) {
         let max = self.queue(name).unwrap().config.max_length;
         let Some(max) = max.filter(|max| max.overflow == Overflow::DropHead) else {

@@ -74,7 +74,10 @@ impl Fault {
         let worst = all.clone().max_by_key(|it| it.streak.failures)?;
         let other_types = all.count() as u64 - 1;
         let kind = FaultKind::MissingHandler { other_types };
-        Some(Self::new(kind, worst.streak, Some(&worst.name)))
+        let (job_type, argument) = worst.parts();
+        let mut fault = Self::new(kind, worst.streak, Some(job_type));
+        fault.subject.argument = argument.map(str::to_owned);
+        Some(fault)
     }
 
     fn failing_type(report: &FailureReport, threshold_ms: u64) -> Option<Self> {
@@ -121,6 +124,14 @@ impl FaultText<'_> {
                 of_type.unwrap_or_default(),
                 counted(self.count, "time"),
             ),
+            FaultKind::MissingHandler { other_types } if let Some(it) = &self.subject.argument => {
+                format!(
+                    "The workers do not know the argument {} of {job_type}, and keep postponing the jobs \
+                 that have it.{}",
+                    quoted(it),
+                    others(other_types),
+                )
+            }
             FaultKind::MissingHandler { other_types } => format!(
                 "The workers have no handler for jobs of {job_type}, and keep postponing them.{}",
                 others(other_types),
@@ -149,6 +160,11 @@ impl FaultText<'_> {
                      the jobs."
                 )
             }
+            FaultKind::MissingHandler { .. } if self.subject.argument.is_some() => {
+                "Deploy a worker that has the argument, or that lists it among the former \
+                 arguments. The jobs wait, and use no attempt."
+                    .to_owned()
+            }
             FaultKind::MissingHandler { .. } => "Deploy a worker that has the handler, or check \
                  the type's name and queue. The jobs wait, and use no attempt."
                 .to_owned(),
@@ -165,6 +181,9 @@ impl FaultText<'_> {
         let ends = match self.kind {
             FaultKind::LostWorkers => {
                 "The finding ends when a worker answers for the job, or the job leaves the queue."
+            }
+            FaultKind::MissingHandler { .. } if self.subject.argument.is_some() => {
+                "The finding ends a minute after the last postponement."
             }
             FaultKind::MissingHandler { .. } | FaultKind::FailingType { .. } => {
                 "The finding ends when a job of the type succeeds."

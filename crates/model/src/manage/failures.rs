@@ -49,13 +49,27 @@ pub struct LostWorkers {
     pub tenant: String,
 }
 
-/// A type of job for which workers have no handler.
+/// A type of job for which workers have no handler, or lack an argument.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MissingHandler {
-    /// The type, as the worker has named it.
+    /// The type, as the worker has named it, or the result of [`Self::name_of`].
     pub name: String,
     /// Each postponement is one failure.
     pub streak: Streak,
+}
+
+impl MissingHandler {
+    /// Joins a type and an argument that its handler does not know.
+    #[must_use]
+    pub fn name_of(job_type: &str, argument: &str) -> String {
+        format!("{job_type}\0{argument}")
+    }
+
+    /// The type, and the argument if there is one.
+    #[must_use]
+    pub fn parts(&self) -> (&str, Option<&str>) {
+        (self.name.split_once('\0')).map_or((&self.name, None), |it| (it.0, Some(it.1)))
+    }
 }
 
 impl FailureReport {

@@ -104,8 +104,8 @@ pub struct PublishItem {
     pub transient: bool,
     /// The session returns the message if it is unroutable. Affects only statistics.
     pub mandatory: bool,
-    /// The sender learns nothing about queues. [`PublishResult::Sent`] counts none, and none refuses
-    /// the message for a [`JobOption`].
+    /// The sender learns nothing about queues. [`PublishResult::Sent`] counts none, and none
+    /// refuses the message for a [`JobOption`].
     pub ignores_queues: bool,
     /// Time to live, counted from `enqueued_at`.
     pub ttl_ms: Option<u64>,

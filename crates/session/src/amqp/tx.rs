@@ -89,6 +89,8 @@ impl Open {
             return Err(Fault::precondition(LOST_LEASE));
         }
         let settled = core::mem::take(&mut tx.settled);
+        // The commit reports a refusal.
+        (tx.batch.items.iter_mut()).for_each(|it| it.ignores_queues = false);
         let batch = Batch {
             confirm: true,
             ..core::mem::take(&mut tx.batch)

@@ -3,6 +3,7 @@
 mod client;
 mod list;
 mod pause;
+mod removal_report;
 mod remove;
 mod show;
 

@@ -1,9 +1,7 @@
 //! `tanda tenant remove`.
 
-use std::collections::BTreeMap;
-
 use clap::Args;
-use serde::Serialize;
+
 use serde_json::json;
 use tanda_api::{
     job_batch::{JobBatch, JobBatchChange},
@@ -11,25 +9,21 @@ use tanda_api::{
     removal::{Removal, StartRemoval},
     schedule::SchedulePage,
     tenant::{ForgottenHistory, Tenant, TenantQueue},
-    throttle::ThrottleOverride,
 };
 use tanda_text::grouped;
 
 use super::{
     KeyArg,
-    client::{QueueErrors, TenantClient},
+    client::TenantClient,
+    removal_report::{Removed, Report},
 };
 use crate::{
     connect::{Target, decode, queue_path, segment},
     failure::Failure,
     input::ConfirmArgs,
-    output::{Output, json_or_text},
-    resources::{
-        job_batches::JobBatches,
-        tasks::Tasks,
-        throttles::{limits_path, overrides_table},
-    },
-    text::{Table, counted, note},
+    output::json_or_text,
+    resources::{job_batches::JobBatches, tasks::Tasks, throttles::limits_path},
+    text::{counted, note},
 };
 
 /// A job can fail into a queue that a pass has already visited.
@@ -374,78 +368,4 @@ fn control_count(queue: &TenantQueue) -> u64 {
         ];
         all.into_iter().map(u64::from).sum()
     })
-}
-
-#[derive(Default, Serialize)]
-struct Report {
-    vhost: String,
-    key: String,
-    dry_run: bool,
-    queues: BTreeMap<String, Removed>,
-    throttle_limits: Vec<ThrottleOverride>,
-    /// The tenant had a pause in the whole virtual host.
-    ends_pause: bool,
-    unattributed_keys: u64,
-    errors: QueueErrors,
-}
-
-#[derive(Default, PartialEq, Eq, Serialize)]
-struct Removed {
-    schedules: u64,
-    /// Those that the removal cancels.
-    batches: u64,
-    messages: u64,
-    /// Pauses, cooldowns, limits and weights.
-    controls: u64,
-    keys: u64,
-    histories: u64,
-}
-
-impl Report {
-    fn of(&mut self, queue: &TenantQueue) -> &mut Removed {
-        self.queues.entry(queue.name.clone()).or_default()
-    }
-
-    fn print(&self, out: &mut Output) -> Result<(), Failure> {
-        let verb = if self.dry_run {
-            "would remove"
-        } else {
-            "removed"
-        };
-        let key = &self.key;
-        match self.queues.is_empty() && self.throttle_limits.is_empty() && !self.ends_pause {
-            true => out.line(format_args!("{verb} nothing of tenant {key:?}"))?,
-            false => out.line(format_args!("{verb} from tenant {key:?}:"))?,
-        }
-        let numbers = [
-            "SCHEDULES",
-            "BATCHES",
-            "JOBS",
-            "CONTROLS",
-            "KEYS",
-            "HISTORIES",
-        ];
-        let mut table = Table::new(&["QUEUE"], &numbers);
-        for (name, it) in &self.queues {
-            let numbers = [
-                it.schedules,
-                it.batches,
-                it.messages,
-                it.controls,
-                it.keys,
-                it.histories,
-            ];
-            table.row([name.clone()].into_iter().chain(numbers.map(grouped)));
-        }
-        out.section(&table)?;
-        out.section(&overrides_table(&self.throttle_limits))?;
-        if self.ends_pause {
-            out.line("its pause in the whole virtual host")?;
-        }
-        if !self.dry_run {
-            out.line("")?;
-            out.line("To erase removed data from the broker's files now, run `tanda compact`.")?;
-        }
-        Ok(())
-    }
 }

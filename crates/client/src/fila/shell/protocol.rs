@@ -365,8 +365,7 @@ impl Fila {
     fn finish_move(&mut self, id: SubscriptionId, leader: &str) {
         if (self.subscribers.opened.get(id)).is_some_and(|it| !it.is_draining) {
             let job = Job::Resubscribe(id, Retry::new(self.overload));
-            self.role
-                .move_to_sibling(&mut self.subscribers, id, leader, job);
+            (self.role).move_to_sibling(&mut self.subscribers, id, leader, job);
         }
     }
 

@@ -13,7 +13,7 @@ use super::validate::DURATION_MS_MAX;
 use crate::leader::context::Cx;
 use crate::leader::inspect::activity::Activity;
 use crate::leader::queue::Queue;
-use crate::leader::queue::tenants::{TenantGate, TenantLimits};
+use crate::leader::queue::tenants::{KeyPauses, TenantGate, TenantLimits};
 use crate::leader::store::QueueStore;
 use crate::record::control::{Control, Pause};
 
@@ -48,7 +48,7 @@ impl ControlAdmin<'_> {
             || TopologyError::new(TopologyCode::NotFound, format!("no queue '{}'", it.name));
         let index = self.0.find_in(it.vhost, &it.name).ok_or_else(missing)?;
         let (queue, key) = (self.0.queue(index), it.key.as_deref());
-        let old = queue.state.control(key);
+        let old = queue.control(key);
         let mut new = old;
         for change in &it.changes {
             match *change {
@@ -59,9 +59,11 @@ impl ControlAdmin<'_> {
                         until: ms.map_or(Millis::NEVER, |ms| cx.now.after_ms(ms)),
                     });
                 }
-                ControlChange::Resume if key.and_then(|it| queue.vhost_pause(it)).is_some() => {
-                    let text = "the tenant is paused in the whole virtual host; end that with `tanda \
-                                tenant resume`";
+                ControlChange::Resume
+                    if key.and_then(|it| KeyPauses(queue).in_vhost(it)).is_some() =>
+                {
+                    let text = "the tenant is paused in the whole virtual host; end that with \
+                                `tanda tenant resume`";
                     return Err(refused(text.to_owned()));
                 }
                 ControlChange::Resume => new.pause = None,
@@ -135,9 +137,13 @@ pub(super) fn check_range(
 }
 
 fn report(queue: &Queue, wanted: Option<&str>, now: Millis) -> ControlReport {
-    let pause = |it: Control| it.pause.map(|it| it.report(now));
     let controlled = queue.controls.iter().flat_map(|it| it.keys.keys());
-    let controlled = controlled.chain(queue.vhost_pauses().into_iter().flat_map(|it| it.keys()));
+    let controlled = controlled.chain(
+        KeyPauses(queue)
+            .of_vhost()
+            .into_iter()
+            .flat_map(|it| it.keys()),
+    );
     let mut keys: BTreeMap<&str, u32> = controlled.map(|key| (&**key, 0)).collect();
     keys.extend(wanted.map(|key| (key, 0)));
     let mut leased = queue.leases.iter().map(|it| queue.key_of(it.1.slot));
@@ -157,7 +163,7 @@ fn report(queue: &Queue, wanted: Option<&str>, now: Millis) -> ControlReport {
             let in_flight = leases_of(queue, key, sampled);
             KeyReport {
                 key: key.to_owned(),
-                pause: pause(control),
+                pause: KeyPauses(queue).of(key).map(|it| it.report(now)),
                 limit: control.limit,
                 weight: control.weight,
                 max_in_flight: TenantLimits(queue).key_limit(key),
@@ -166,7 +172,7 @@ fn report(queue: &Queue, wanted: Option<&str>, now: Millis) -> ControlReport {
             }
         });
     ControlReport {
-        pause: pause(queue.control(None)),
+        pause: queue.control(None).pause.map(|it| it.report(now)),
         in_flight: queue.leases.len() as u64,
         max_in_flight: queue.settings().max_in_flight,
         max_key_in_flight: queue.settings().max_key_in_flight,

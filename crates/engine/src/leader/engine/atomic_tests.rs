@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::manage::settings::ChangeSettings;
+use tanda_model::settings::{Changes, Setting};
 use tanda_model::{
-    AdminRequest, ConnId, ConnLimits, ConnRequest, DepartureReason, EngineConfig, Lsn, MaxLength,
-    Millis, Output, Overflow, PageSlot, QueueId, QueueSpec, ReplyTo, Request,
+    AdminCall, AdminRequest, ConnId, ConnLimits, ConnRequest, DepartureReason, EngineConfig, Lsn,
+    MaxLength, Millis, Output, Overflow, PageSlot, QueueId, QueueSpec, ReplyTo, Request,
 };
 
 use crate::leader::context::Cx;
@@ -91,6 +93,14 @@ fn started() -> (Engine, Memory) {
             token: 1,
         };
         let request = AdminRequest::CreateQueue(Box::new(spec));
+        engine.handle(NOW, &mut journal, Request::Admin { reply, request }, out);
+        // An overflow then takes one record.
+        let change = ChangeSettings {
+            vhost: tanda_model::VhostId::DEFAULT,
+            name: name.to_owned(),
+            changes: Changes(vec![(Setting::DeadLetterOn, Some("failure".into()))]),
+        };
+        let request = change.into_request();
         engine.handle(NOW, &mut journal, Request::Admin { reply, request }, out);
     }
     (engine, journal)

@@ -11,6 +11,7 @@ use tanda_model::manage::sample_changes::{ChangedSamples, SampleRevision};
 
 use super::sampler::{QUEUE_COST, SLICE_BUDGET, Sampler};
 use crate::leader::queue::Queue;
+use crate::leader::queue::tenants::KeyPauses;
 
 /// Encoded bytes that cost one unit of a slice's budget.
 const BYTES_PER_COST: usize = 64;
@@ -97,7 +98,7 @@ fn encode(sampler: &mut Sampler<'_>, queue: &Queue, bytes: &mut Vec<u8>) -> usiz
     let sample_len = bytes.len();
     // Settings and pauses decide whether waiting messages need attention.
     if sample.depths.messages > 0 {
-        let paused_keys = queue.count_paused_keys(&mut sampler.spent);
+        let paused_keys = KeyPauses(queue).count(&mut sampler.spent);
         let is_paused = queue.control(None).pause.is_some();
         let rest = (&queue.definition().values, is_paused, paused_keys);
         drop(postcard::to_extend(&rest, &mut *bytes));

@@ -18,7 +18,7 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::browse::found::PageReader;
 use crate::leader::queue::browse::overhead::{Overhead, Overheads};
 use crate::leader::queue::lanes::oldest::Subset;
-use crate::leader::queue::tenants::TenantLimits;
+use crate::leader::queue::tenants::{KeyPauses, TenantLimits};
 use crate::state::queues::Queues;
 use crate::storage::Storage;
 use crate::storage::page_ref::PageRef;
@@ -96,7 +96,7 @@ impl<'a> Sampler<'a> {
 
             let summary = ControlSummary {
                 is_paused: queue.control(None).pause.is_some(),
-                paused_keys: queue.count_paused_keys(&mut this.spent) as u64,
+                paused_keys: KeyPauses(queue).count(&mut this.spent) as u64,
                 held: TenantLimits(queue).held_messages(),
                 cancelled: Activity::rare(queue).cancelled,
             };

@@ -7,7 +7,7 @@ use super::costs::QueueCosts;
 use crate::leader::core::LeaderCore;
 use crate::leader::inspect::activity::jobs::Jobs;
 use crate::leader::queue::Queue;
-use crate::leader::queue::tenants::TenantLimits;
+use crate::leader::queue::tenants::{KeyPauses, TenantLimits};
 use crate::leader::throttle::wanted::{BucketFinder, Scratch};
 
 /// Lanes in one report.
@@ -62,9 +62,11 @@ pub(super) fn report(core: &LeaderCore, queue: &Queue, from: u32, now: Millis) -
 }
 
 fn limit_of(queue: &Queue, key: &str) -> Option<u32> {
-    let is_paused = [None, Some(key)]
-        .iter()
-        .any(|it| queue.control(*it).pause.is_some());
+    let is_paused = queue
+        .control(None)
+        .pause
+        .or_else(|| KeyPauses(queue).of(key))
+        .is_some();
     match is_paused || (queue.tenants.as_ref()).is_some_and(|it| it.cooldowns.restricts(key)) {
         true => Some(0),
         false => TenantLimits(queue).key_limit(key),

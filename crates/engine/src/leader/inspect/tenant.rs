@@ -14,7 +14,7 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
 use crate::leader::queue::browse::found::Found;
-use crate::leader::queue::tenants::TenantLimits;
+use crate::leader::queue::tenants::{KeyPauses, TenantLimits};
 use crate::leader::schedules::message::fairness_key_of;
 use crate::record::queue::DEAD_LETTER_SUFFIX;
 use crate::state::queue::entries::{Flags, Slot};
@@ -92,7 +92,7 @@ impl<'a> TenantSearch<'a> {
             .and_then(|it| it.report(cx.now, key, messages));
         TenantSample {
             backlog: (messages > 0).then(|| Box::new(self.backlog(cx, queue))),
-            pause: control.pause.map(|it| it.report(cx.now)),
+            pause: KeyPauses(queue).of(key).map(|it| it.report(cx.now)),
             cooldown: cooldown.map(Box::new),
             limit: control.limit,
             weight: control.weight,

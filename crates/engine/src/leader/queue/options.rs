@@ -32,7 +32,7 @@ pub(super) fn ignored_option(queue: &Queue, new: &Incoming<'_>) -> Option<JobOpt
     (new.due_time_in(queue) == DueTime::Invalid).then_some(JobOption::DueTime)
 }
 
-/// Whether the queue may be from Fila's `CreateQueue`, whose `dedup_key` overrides idempotency keys.
+/// Whether the queue may be from Fila's `CreateQueue`, where `dedup_key` overrides a job's key.
 pub(super) fn is_of_fila(queue: &Queue) -> bool {
     let definition = queue.definition();
     definition.queue_type == QueueType::Fila && !definition.separates_tenants()

@@ -26,7 +26,7 @@ impl Restart<'_> {
     ) -> Result<Progress, String> {
         let delay_ms = spec.delay_ms(self.name);
         let mut progress = old.map(|it| it.progress).unwrap_or_default();
-        // A deleted schedule of this name may have stored the occurrence whose delay has not passed.
+        // A deleted schedule of this name may have stored the occurrence that is still delayed.
         let unspread = old.is_none().then(|| self.wall.after_ms(delay_ms));
         let old = old.filter(|it| !is_far_ahead(it.progress.cursor, self.wall));
         progress.cursor = old.map_or(self.wall, |it| self.wall.max(it.progress.cursor));

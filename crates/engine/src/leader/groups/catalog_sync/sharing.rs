@@ -31,7 +31,7 @@ pub(crate) struct Sharing {
     copies: BTreeMap<GroupId, GroupCopy>,
     pub(crate) confirmations: Confirmations,
     pub(crate) reports: SettingsReports,
-    /// In a data group, the orders with catalog changes that are answered once their policies apply.
+    /// In a data group, the orders with catalog changes whose answers wait for their policies.
     pub(super) unapplied: Vec<ReplyTo>,
 }
 

@@ -27,6 +27,9 @@ const LOST_JOBS_MAX: usize = 64;
 const HANDLER_GAP_MS_MAX: u64 = 60_000;
 /// The reason of every SDK has these words, and then the type in quotes.
 const NO_HANDLER: &str = "no handler for the job ";
+/// Or it has these, the argument, [`OF_JOB`], the type and a quote.
+const UNKNOWN_ARGUMENT: &str = "does not know the argument \"";
+const OF_JOB: &str = "\" of the job \"";
 
 /// Allocated at a queue's first failure or missing handler.
 #[derive(Debug, Default)]
@@ -130,7 +133,7 @@ impl FailureWatch {
     }
 
     fn on_postponed(queue: &mut Queue, now: Millis, slot: Slot, reason: &[u8]) {
-        let Some(name) = unhandled_type(reason) else {
+        let Some(name) = unknown_argument(reason).or_else(|| unhandled_type(reason)) else {
             return;
         };
         let id = queue.entries.at(slot).id;
@@ -275,6 +278,15 @@ fn unhandled_type(reason: &[u8]) -> Option<String> {
     let (quote, rest) = rest.split_at_checked(1)?;
     let (name, _) = rest.rsplit_once(quote)?;
     (matches!(quote, "'" | "\"") && !name.is_empty()).then(|| text(name.as_bytes()))
+}
+
+/// The type and the argument in such a reason. No type has that name, so the other jobs of the type
+/// do not end the series.
+fn unknown_argument(reason: &[u8]) -> Option<String> {
+    let (_, rest) = str::from_utf8(reason).ok()?.split_once(UNKNOWN_ARGUMENT)?;
+    let (argument, rest) = rest.split_once(OF_JOB)?;
+    let (name, _) = rest.rsplit_once('"')?;
+    Some(text(MissingHandler::name_of(name, argument).as_bytes()))
 }
 
 fn text(bytes: &[u8]) -> String {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::KeyPauses;
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::Location;
 
@@ -49,7 +50,7 @@ impl TenantLimits<'_> {
         let (queue, settings) = (self.0, self.0.settings());
         (settings.max_key_in_flight.or(settings.key_in_flight_cap)).is_some()
             || (queue.controls.as_ref()).is_some_and(|it| !it.keys.is_empty())
-            || queue.vhost_pauses().is_some()
+            || KeyPauses(queue).of_vhost().is_some()
             || (queue.tenants.as_ref()).is_some_and(|it| !it.cooldowns.is_empty())
     }
 
@@ -83,7 +84,7 @@ impl TenantLimits<'_> {
 
     #[inline]
     fn may_deliver_key(&self, key: &str, leases: impl FnOnce() -> u32) -> bool {
-        self.0.control(Some(key)).pause.is_none()
+        KeyPauses(self.0).of(key).is_none()
             && (self.0.tenants.as_ref()).is_none_or(|it| it.cooldowns.may_deliver(key))
             && self.key_limit(key).is_none_or(|max| leases() < max)
     }

@@ -36,6 +36,7 @@ use self::ack_pattern::Acks;
 use self::cooldown::{Cooldowns, Outcome};
 use self::lease_counts::LeaseCounts;
 pub(crate) use self::limits::TenantLimits;
+pub(crate) use self::pauses::KeyPauses;
 use self::ranking::Ranking;
 use self::rules::{RankRules, withholds_messages};
 use self::worker::End;
@@ -239,7 +240,7 @@ impl TenantGate<'_> {
         }
         let settings = self.0.settings();
         let limit = settings.max_in_flight.or(settings.max_key_in_flight);
-        let is_controlled = self.0.controls.is_some() || self.0.vhost_pauses().is_some();
+        let is_controlled = self.0.controls.is_some() || KeyPauses(self.0).of_vhost().is_some();
         if limit.is_some() || settings.cooldown.is_some() || is_controlled {
             self.start();
         } else if rules.is_none() {

@@ -5,35 +5,36 @@ use std::sync::Arc;
 use super::TenantGate;
 use crate::leader::policy::pauses::SharedPauses;
 use crate::leader::queue::Queue;
-use crate::record::control::{Control, Pause};
+use crate::record::control::Pause;
 
-impl Queue {
-    /// The control in effect. `state.control` has only the queue's own.
+/// Reads the pauses of a queue's keys.
+#[derive(Clone, Copy)]
+pub(crate) struct KeyPauses<'a>(pub(crate) &'a Queue);
+
+impl<'a> KeyPauses<'a> {
+    /// The pause in effect. `Queue::control` has only the queue's own.
     #[inline]
-    pub(crate) fn control(&self, key: Option<&str>) -> Control {
-        let mut control = self.state.control(key);
-        if let Some(pause) = key.and_then(|it| self.vhost_pause(it)) {
-            control.pause = Some(pause.joined(control.pause));
-        }
-        control
+    pub(crate) fn of(self, key: &str) -> Option<Pause> {
+        let own = self.0.control(Some(key)).pause;
+        self.in_vhost(key).map(|it| it.joined(own)).or(own)
     }
 
     #[inline]
-    pub(crate) fn vhost_pauses(&self) -> Option<&SharedPauses> {
-        self.tenants.as_ref()?.vhost_pauses.as_ref()
+    pub(crate) fn of_vhost(self) -> Option<&'a SharedPauses> {
+        self.0.tenants.as_ref()?.vhost_pauses.as_ref()
     }
 
     #[inline]
-    pub(crate) fn vhost_pause(&self, key: &str) -> Option<Pause> {
-        self.vhost_pauses()?.get(key).copied()
+    pub(crate) fn in_vhost(self, key: &str) -> Option<Pause> {
+        self.of_vhost()?.get(key).copied()
     }
 
     /// Adds the work to `spent`.
-    pub(crate) fn count_paused_keys(&self, spent: &mut usize) -> usize {
-        let own = self.controls.iter().flat_map(|it| &it.keys);
+    pub(crate) fn count(self, spent: &mut usize) -> usize {
+        let own = self.0.controls.iter().flat_map(|it| &it.keys);
         let own = own.inspect(|_| *spent += 1);
-        let own = own.filter(|(key, it)| it.pause.is_some() && self.vhost_pause(key).is_none());
-        own.count() + self.vhost_pauses().map_or(0, |it| it.len())
+        let own = own.filter(|(key, it)| it.pause.is_some() && self.in_vhost(key).is_none());
+        own.count() + self.of_vhost().map_or(0, |it| it.len())
     }
 }
 
@@ -42,7 +43,7 @@ impl TenantGate<'_> {
     pub(crate) fn set_vhost_pauses(&mut self, new: Option<&SharedPauses>) -> bool {
         let is_skipped = self.0.is_dead_letter() || self.0.definition().exclusive;
         let new = new.filter(|_| !is_skipped);
-        if self.0.vhost_pauses().map(Arc::as_ptr) == new.map(Arc::as_ptr) {
+        if KeyPauses(self.0).of_vhost().map(Arc::as_ptr) == new.map(Arc::as_ptr) {
             return false;
         }
         let old = core::mem::replace(&mut self.start().vhost_pauses, new.cloned());

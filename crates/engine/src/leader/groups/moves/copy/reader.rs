@@ -210,7 +210,7 @@ impl QueueReader<'_> {
         while self.chunk.has_room()
             && let Some(key) = self.tracker.controls.pop_first()
         {
-            let control = self.queue.state.control(key.as_deref());
+            let control = self.queue.control(key.as_deref());
             let record = ControlRecord {
                 queue,
                 key,
