@@ -8,6 +8,7 @@ from checks import until
 
 NONE = {
     "max_attempts": 3,
+    "has_default_attempts": True,
     "priority_header": None,
     "ttl_header": None,
     "cost_header": None,
@@ -23,7 +24,9 @@ NONE = {
     ("settings", "changed"),
     [
         ({}, {}),
-        ({"max-attempts": -1}, {"max_attempts": None}),
+        ({"max-attempts": -1}, {"max_attempts": None, "has_default_attempts": False}),
+        ({"max-attempts": 35}, {"max_attempts": 35, "has_default_attempts": False}),
+        ({"max-attempts": 35, "type-header": "tanda-job"}, {"max_attempts": 35}),
         ({"priority-header": "p", "ttl-header": "t"}, {"priority_header": "p", "ttl_header": "t"}),
         ({"priority-header": "p", "max-priority": 0}, {}),
         ({"cost-header": "c", "batch-header": "b"}, {"cost_header": "c", "batch_header": "b"}),

@@ -112,6 +112,8 @@ pub struct SettingsDryRun {
 pub struct JobSettings {
     /// Null if the attempts are unlimited.
     pub max_attempts: Option<u32>,
+    /// `max_attempts` is a default, which a job's own limit overrides.
+    pub has_default_attempts: bool,
     /// Null if the queue reads no such header, or has no priorities.
     pub priority_header: Option<String>,
     pub ttl_header: Option<String>,

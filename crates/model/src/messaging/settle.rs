@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use tanda_wire::fila::RETRY_PREFIX;
 
 use crate::{DeliveryBatch, DeliveryItem, FrameLimit, MessageId, Millis, QueueId, Span, VhostId};
 
@@ -257,10 +258,18 @@ impl Settlement {
         if let Self::Fail { error, .. } | Self::Abandon { error } | Self::Postpone { error, .. } =
             self
         {
-            error.of(data)
+            let text = error.of(data);
+            text.strip_prefix(RETRY_PREFIX.as_bytes()).unwrap_or(text)
         } else {
             &[]
         }
+    }
+
+    /// Whether this is a failure whose consumer limits the attempts itself. The mark stays in the
+    /// text, so that every cluster version can forward the settlement.
+    pub fn has_own_limit(self, data: &[u8]) -> bool {
+        let mark = RETRY_PREFIX.as_bytes();
+        matches!(self, Self::Fail { error, .. } if error.of(data).starts_with(mark))
     }
 
     /// The exact lease named by the settlement, if any: consumer, deliveries, redrives.

@@ -11,6 +11,7 @@ use sha2::{Digest, Sha256};
 use tanda_wire::amqp::Table;
 
 pub use self::calendar::{Calendar, rfc_3339, zone_data_version};
+pub(crate) use self::owner::JOB_HEADER;
 pub use self::owner::Owner;
 use self::pattern::Pattern;
 use crate::Millis;

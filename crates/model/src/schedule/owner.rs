@@ -8,7 +8,7 @@ use tanda_wire::amqp::Table;
 use super::ScheduledMessage;
 
 /// The headers with which the SDKs name a job, and the application that declares a schedule.
-const JOB_HEADER: &str = "tanda-job";
+pub(crate) const JOB_HEADER: &str = "tanda-job";
 const APPLICATION_HEADER: &str = "tanda-application";
 
 /// Whose jobs a schedule sends. A field is empty if the schedule has no such name.

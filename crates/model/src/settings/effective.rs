@@ -112,6 +112,8 @@ pub struct QueueSettings {
     pub persists_all: bool,
     /// `None` = requeues by AMQP and FireMQ consumers are no failures.
     pub max_attempts: Option<u32>,
+    /// A consumer with its own limit may exceed `max_attempts`.
+    pub has_default_attempts: bool,
     pub delivery_limit: Option<u32>,
     /// `delivery-limit-counts` is `failures`.
     pub counts_only_failures: bool,
@@ -149,7 +151,6 @@ impl QueueSettings {
         let count = |it| number(it).map(|it| u32::try_from(it).unwrap_or(u32::MAX));
         let byte = |it| u8::try_from(number(it)?).ok();
         let flag = |it| from.get(it) == Some(SettingValue::Flag(true));
-        let text = |it| text(from, it);
         let attempts = count(S::MaxAttempts).unwrap_or(u32::MAX);
         Self {
             expires_ms: number(S::Expires),
@@ -187,6 +188,7 @@ impl QueueSettings {
             reclaim_grace_ms: number(S::ReclaimGrace).unwrap_or(0),
             persists_all: flag(S::PersistAll),
             max_attempts: from.get(S::MaxAttempts).map(|_| attempts),
+            has_default_attempts: from.queue.has_default_attempts(from.source(S::MaxAttempts)),
             delivery_limit: count(S::DeliveryLimit),
             counts_only_failures: from.is(S::DeliveryLimitCounts, "failures"),
             retry: from.retry(),
@@ -205,8 +207,8 @@ impl QueueSettings {
             dedup_dead_letters: flag(S::DedupDeadLetters),
             batch_header: header(from, S::BatchHeader),
             batch_retention_ms: number(S::BatchRetention).unwrap_or(0),
-            on_enqueue: text(S::OnEnqueue),
-            on_failure: text(S::OnFailure),
+            on_enqueue: text(from, S::OnEnqueue),
+            on_failure: text(from, S::OnFailure),
             script_version: script_version(from),
             script_failure: match from.is(S::ScriptFailure, "park") {
                 true => ScriptFailure::Park,

@@ -3,6 +3,7 @@
 //! Requests change a stored [`QueueDefinition`]. A [`Resolver`] combines it with the queue's
 //! policies and defaults into the [`QueueSettings`] that the engine reads.
 
+mod attempts;
 mod conflicts;
 mod definition;
 mod effective;

@@ -81,6 +81,10 @@ pub const POSTPONE_PREFIX: &str = "tanda:postpone:";
 /// during the delay.
 pub const COOLDOWN_PREFIX: &str = "tanda:cooldown:";
 
+/// A Tanda extension: a nack whose error starts with this is exempt from a default `max-attempts`,
+/// because its consumer limits the attempts.
+pub const RETRY_PREFIX: &str = "tanda:retry:";
+
 /// A message ID: a UUIDv7 in network byte order.
 pub type MessageId = [u8; 16];
 

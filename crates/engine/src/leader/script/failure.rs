@@ -120,12 +120,16 @@ impl FailureHook<'_> {
             return false;
         };
         let position = (!entry.flags.has(Flags::TRANSIENT)).then_some(entry.position);
-        let delay_ms = failing.retry_after_ms;
+        let retry = Retry {
+            now,
+            delay_ms: failing.retry_after_ms,
+            has_own_limit: failing.has_own_limit,
+        };
         let due = match decision {
-            None => Messages::new(self.core).fail(index, slot, Retry { now, delay_ms }),
+            None => Messages::new(self.core).fail(index, slot, retry),
             Some(Decision::Retry { delay_ms: wanted }) => {
-                let delay_ms = delay_ms.or(wanted);
-                Some(Messages::new(self.core).retry(index, slot, Retry { now, delay_ms }))
+                let delay_ms = retry.delay_ms.or(wanted);
+                Some(Messages::new(self.core).retry(index, slot, Retry { delay_ms, ..retry }))
             }
             Some(Decision::DeadLetter) => None,
         };

@@ -180,11 +180,7 @@ impl Settlements<'_> {
         item: &SettleItem,
         data: &[u8],
     ) {
-        let Settlement::Fail {
-            error,
-            retry_after_ms,
-        } = item.settlement
-        else {
+        let Settlement::Fail { retry_after_ms, .. } = item.settlement else {
             return;
         };
         let queue = self.core.queue_mut(index);
@@ -192,7 +188,7 @@ impl Settlements<'_> {
         let Some(hooks) = &mut queue.hooks else {
             return;
         };
-        let error = hooks.keep_error(error.of(data));
+        let error = hooks.keep_error(item.settlement.error(data));
         let retry_after_ms = if lease.is_reclaim() {
             retry_after_ms.or(Some(0))
         } else {
@@ -204,6 +200,7 @@ impl Settlements<'_> {
             reason: FailureReason::Nack,
             error,
             retry_after_ms,
+            has_own_limit: item.settlement.has_own_limit(data),
             pending_item: Some(pending_item),
         });
         self.core.flow().on_settled(lease.consumer, lease.slot);
@@ -255,6 +252,7 @@ impl Settlements<'_> {
                     reason: FailureReason::LeaseExpired,
                     error: bytes::Bytes::new(),
                     retry_after_ms: None,
+                    has_own_limit: false,
                     pending_item: None,
                 });
                 continue;
@@ -264,8 +262,7 @@ impl Settlements<'_> {
                 scratch.spent.push(slot);
                 continue;
             }
-            let (now, delay_ms) = (cx.now, None);
-            match Messages::new(self.core).fail(index, slot, Retry { now, delay_ms }) {
+            match Messages::new(self.core).fail(index, slot, Retry::by_queue(cx.now)) {
                 Some(due) => {
                     scratch.push_failed(position, due);
                     any_requeued = true;

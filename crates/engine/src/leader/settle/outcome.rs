@@ -63,12 +63,13 @@ impl SettleScratch {
     /// Records a message that is over the delivery limit, with its consumer's error.
     fn push_spent(&mut self, queue: &Queue, slot: Slot, settlement: Settlement, data: &[u8]) {
         self.spent.push(slot);
-        if let Settlement::Fail { error, .. } = settlement
-            && error.len > 0
+        let error = settlement.error(data);
+        if matches!(settlement, Settlement::Fail { .. })
+            && !error.is_empty()
             && queue.settings().has_dead_letter_target()
         {
             self.causes
-                .push(slot, DeadLetterReason::DeliveryLimit, error.of(data));
+                .push(slot, DeadLetterReason::DeliveryLimit, error);
         }
     }
 }
@@ -140,13 +141,13 @@ impl LeaseOutcomes<'_> {
                 queue.end_lease(item.id);
                 scratch.push_spent(queue, slot, item.settlement, data);
             }
-            Settlement::Fail {
-                error,
-                retry_after_ms,
-            } => {
-                let delay_ms = retry_after_ms.or_else(|| lease.is_reclaim().then_some(0));
-                let retry = Retry { now, delay_ms };
-                self.fail(index, slot, retry, error.of(data), scratch);
+            Settlement::Fail { retry_after_ms, .. } => {
+                let retry = Retry {
+                    now,
+                    delay_ms: retry_after_ms.or_else(|| lease.is_reclaim().then_some(0)),
+                    has_own_limit: item.settlement.has_own_limit(data),
+                };
+                self.fail(index, slot, retry, item.settlement.error(data), scratch);
             }
             Settlement::Reject | Settlement::Abandon { .. } => {
                 let error = item.settlement.error(data);

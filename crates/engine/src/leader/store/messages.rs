@@ -251,11 +251,10 @@ impl Messages<'_> {
     pub(crate) fn fail(&mut self, index: QueueIndex, slot: Slot, retry: Retry) -> Option<Millis> {
         let queue = self.store.queue(index);
         let failures = queue.entries.at(slot).failures.saturating_add(1);
-        if queue
-            .settings()
-            .max_attempts
-            .is_some_and(|max| failures >= max && max < u32::MAX)
-        {
+        let settings = queue.settings();
+        let is_exempt = retry.has_own_limit && settings.has_default_attempts;
+        let is_last = |max| failures >= max && max < u32::MAX;
+        if !is_exempt && settings.max_attempts.is_some_and(is_last) {
             return None;
         }
         Some(self.retry(index, slot, retry))
@@ -424,4 +423,17 @@ pub(crate) struct Retry {
     pub(crate) now: Millis,
     /// Overrides the policy's delay.
     pub(crate) delay_ms: Option<u64>,
+    /// The consumer limits the attempts, in place of a default `max-attempts`.
+    pub(crate) has_own_limit: bool,
+}
+
+impl Retry {
+    /// For a failure that no consumer has reported.
+    pub(crate) const fn by_queue(now: Millis) -> Self {
+        Self {
+            now,
+            delay_ms: None,
+            has_own_limit: false,
+        }
+    }
 }

@@ -72,6 +72,8 @@ pub(crate) struct Failing {
     pub(crate) error: Bytes,
     /// Overrides the retry delay.
     pub(crate) retry_after_ms: Option<u64>,
+    /// The consumer limits the attempts, in place of a default `max-attempts`.
+    pub(crate) has_own_limit: bool,
     /// The deferred nack reply, if any.
     pub(crate) pending_item: Option<PendingItem>,
 }

@@ -48,8 +48,12 @@ pub(super) async fn show(
     // The debounce is pending for as long as the queue has other ordering groups than its settings.
     let mut pending = report.policy.pending.iter();
     let is_debounce_pending = pending.any(|it| it == Setting::Debounce.name());
+    let has_default_attempts = report.effective.iter().any(|(setting, _, source)| {
+        *setting == Setting::MaxAttempts && report.definition.has_default_attempts(*source)
+    });
     Ok(Json(JobSettings {
         max_attempts: number(Setting::MaxAttempts).filter(|it| *it < u32::MAX),
+        has_default_attempts,
         priority_header: header(Setting::PriorityHeader)
             .filter(|_| number(Setting::MaxPriority) != Some(0)),
         ttl_header: header(Setting::TtlHeader),
