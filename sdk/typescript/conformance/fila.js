@@ -27,7 +27,7 @@ const present = ({ payload, headers, ...rest }) => ({
   payload: toBase64(payload),
 });
 
-function settings(args) {
+function settings({ client: _client, name: _name, ...args }) {
   const script = (text) => (text === "" ? null : text);
   return { ...input(args), onEnqueue: script(args.on_enqueue), onFailure: script(args.on_failure) };
 }

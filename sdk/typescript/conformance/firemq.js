@@ -24,7 +24,7 @@ function toTyped(value) {
 
 const table = (typed) => typed && mapEntries(typed, (key, value) => [key, fromTyped(value)]);
 
-const options = ({ args, ...rest }) => ({
+const options = ({ args, client: _client, name: _name, type: _type, ...rest }) => ({
   ...mapEntries(rest, (key, value) => [camel(key), value]),
   args: table(args),
 });

@@ -21,6 +21,7 @@ import {
   trace,
 } from "@opentelemetry/api";
 import { errorText } from "./core/error-text.js";
+import { checkOptions } from "./core/unknown-options.js";
 import type { Delivery } from "./fila/delivery.js";
 import { JOB_HEADER } from "./fila/message.js";
 import type { Message, Sent } from "./fila/model.js";
@@ -44,7 +45,9 @@ export interface TracingOptions {
  * Returns a middleware for `Jobs`. Each job gets the span `send NAME`, and each run its child
  * `process NAME`. Both record their exceptions.
  */
-export function tracing({ provider, baggage = false }: TracingOptions = {}): Middleware {
+export function tracing(options: TracingOptions = {}): Middleware {
+  checkOptions("tracing", options, { provider: true, baggage: true });
+  const { provider, baggage = false } = options;
   const tracer = (provider ?? trace.getTracerProvider()).getTracer("tanda");
   return {
     send(message, next) {

@@ -11,7 +11,6 @@ import {
 import { Log } from "./log.js";
 import { TokenLogin } from "./login.js";
 import type { ClientOptions, Status } from "./options.js";
-import { UnknownOptions } from "./unknown-options.js";
 
 export const WAIT_MS_DEFAULT = 10_000;
 const FAILURES_PER_REMINDER = 8;
@@ -22,7 +21,6 @@ const TCP_KEEPALIVE_MS_MAX = 32_767_000; // This is the limit of Linux.
 /** Keeps one connection open: reconnects with backoff, and lets calls wait for the result. */
 export class Link<C extends Connection> {
   readonly log: Log;
-  readonly unknownOptions: UnknownOptions;
   readonly waitMs: number;
   readonly connectTimeoutMs: number;
   readonly requestTimeoutMs: number;
@@ -47,7 +45,6 @@ export class Link<C extends Connection> {
     this.#open = open;
     this.#options = options;
     this.log = new Log(options.log);
-    this.unknownOptions = new UnknownOptions(this.log);
     this.#login = options.token === undefined ? undefined : new TokenLogin(options.token, this);
     this.waitMs = integer("waitMs", options.waitMs ?? WAIT_MS_DEFAULT, 0);
     this.connectTimeoutMs = integer("connectTimeoutMs", options.connectTimeoutMs ?? 10_000, 1);

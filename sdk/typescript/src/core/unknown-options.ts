@@ -1,12 +1,11 @@
-import type { Log } from "./log.js";
-import type { ClientOptions, ReconnectOptions, TlsOptions } from "./options.js";
+import type { Abortable, ClientOptions, ReconnectOptions, TlsOptions } from "./options.js";
 
-const WARNINGS_MAX = 100;
 const SIMILARITY_MIN = 0.4;
 
 /** The options of a call. The compiler checks that none is missing. */
 export type Known<Options> = Record<keyof Options, true>;
 
+export const ABORTABLE: Known<Abortable> = { signal: true };
 export const CLIENT_OPTIONS: Known<ClientOptions> = {
   signal: true,
   token: true,
@@ -29,33 +28,34 @@ const TLS_OPTIONS: Known<TlsOptions> = {
   servername: true,
 };
 
-/** Warns once of each option that a call ignores, which JavaScript would not notice otherwise. */
-export class UnknownOptions {
-  readonly #log: Log;
-  readonly #reported = new Set<string>();
-
-  constructor(log: Log) {
-    this.#log = log;
+/**
+ * Refuses an option that the call would ignore, which JavaScript would not notice otherwise.
+ * `elsewhere` has the options that belong in another argument, with that argument's name.
+ */
+export function checkOptions<Options extends object>(
+  owner: string,
+  given: Options | undefined,
+  known: Known<NoInfer<Options>>,
+  elsewhere?: [string, object],
+): void {
+  if (given == null) return;
+  if (typeof given !== "object") {
+    throw new TypeError(`the options of ${owner} have the type ${typeof given}; pass an object`);
   }
-
-  /** Checks a client's options, including the nested ones. */
-  checkClient(owner: string, given: { reconnect?: unknown; tls?: unknown }, known: object): void {
-    this.check(owner, given, known);
-    this.check("reconnect", given.reconnect, RECONNECT_OPTIONS);
-    this.check("tls", given.tls, TLS_OPTIONS);
+  for (const name of Object.keys(given)) {
+    if (Object.hasOwn(known, name) || Reflect.get(given, name) === undefined) continue;
+    throw new TypeError(`${owner} has no option "${name}"; ${advice(name, known, elsewhere)}`);
   }
+}
 
-  /** `elsewhere` has the options that belong in another argument, with that argument's name. */
-  check(owner: string, given: unknown, known: object, elsewhere?: [string, object]): void {
-    if (typeof given !== "object" || given === null) return;
-    for (const name of Object.keys(given)) {
-      if (Object.hasOwn(known, name) || Reflect.get(given, name) === undefined) continue;
-      const problem = `${owner} has no option "${name}"`;
-      if (this.#reported.has(problem) || this.#reported.size >= WARNINGS_MAX) continue;
-      this.#reported.add(problem);
-      this.#log.write("an option is ignored", `${problem}; ${advice(name, known, elsewhere)}`);
-    }
-  }
+/** Checks a client's options, including the nested ones. */
+export function checkClientOptions<
+  Options extends { reconnect?: ReconnectOptions | boolean; tls?: TlsOptions | boolean },
+>(owner: string, given: Options, known: Known<NoInfer<Options>>): void {
+  checkOptions(owner, given, known);
+  const { reconnect, tls } = given;
+  if (typeof reconnect === "object") checkOptions("reconnect", reconnect, RECONNECT_OPTIONS);
+  if (typeof tls === "object") checkOptions("tls", tls, TLS_OPTIONS);
 }
 
 function advice(name: string, known: object, [argument, others] = ["", {}]): string {

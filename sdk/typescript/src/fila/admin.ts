@@ -1,7 +1,30 @@
+import { checkOptions, type Known } from "../core/unknown-options.js";
 import type { Cluster } from "./cluster.js";
 import { FilaError, hasCode } from "./errors.js";
 import type * as model from "./model.js";
 import * as wire from "./protocol.js";
+
+const QUEUE_UPDATE: Known<model.QueueUpdate> = {
+  onEnqueue: true,
+  onFailure: true,
+  visibilityTimeoutMs: true,
+  dedupWindowMs: true,
+  maxAttempts: true,
+  backoff: true,
+  backoffInitialMs: true,
+  backoffMaxMs: true,
+  deliveryDurability: true,
+  reclaimGraceMs: true,
+  parkDeadLetterAfter: true,
+};
+const QUEUE_SETTINGS: Known<model.QueueSettings> = {
+  ...QUEUE_UPDATE,
+  ordering: true,
+  orderingKey: true,
+  whenOrderingKeyMissing: true,
+  dedupKey: true,
+  scriptFailure: true,
+};
 
 type Call<Q, R> = wire.Call<Q, R & { errno: number }>;
 
@@ -19,6 +42,7 @@ export class Admin {
    * `Management.ensureQueue` also accepts an existing queue, and has further settings.
    */
   async createQueue(name: string, settings: model.QueueSettings = {}): Promise<string> {
+    checkOptions("createQueue", settings, QUEUE_SETTINGS);
     const onEnqueue = settings.onEnqueue ?? undefined;
     const onFailure = settings.onFailure ?? undefined;
     const request = { ...settings, name, onEnqueue, onFailure };
@@ -27,6 +51,7 @@ export class Admin {
 
   /** Changes the given settings of a queue. */
   async updateQueue(name: string, changes: model.QueueUpdate): Promise<void> {
+    checkOptions("updateQueue", changes, QUEUE_UPDATE);
     await this.#write(wire.updateQueue, { ...changes, name }, `update queue "${name}"`);
   }
 
@@ -46,7 +71,8 @@ export class Admin {
   }
 
   /** Moves messages from the dead-letter queue `name` back to its parent. */
-  redrive(name: string, options?: model.RedriveOptions): Promise<model.Redriven> {
+  async redrive(name: string, options?: model.RedriveOptions): Promise<model.Redriven> {
+    checkOptions("redrive", options, { count: true, reclassify: true });
     return this.#write(wire.redrive, { ...options, name }, `redrive queue "${name}"`);
   }
 
@@ -71,10 +97,11 @@ export class Admin {
   }
 
   /** Creates an API key. The broker returns its secret, `key`, only this once. */
-  createApiKey(
+  async createApiKey(
     name: string,
     options?: Partial<Pick<model.ApiKey, "expiresAt" | "superadmin">>,
   ): Promise<{ keyId: string; key: string; superadmin: boolean }> {
+    checkOptions("createApiKey", options, { expiresAt: true, superadmin: true });
     return this.#write(wire.createApiKey, { ...options, name }, `create API key "${name}"`);
   }
 
@@ -100,7 +127,12 @@ export class Admin {
   }
 
   /** Returns the statistics of a throttle and of its `topBuckets` busiest buckets. */
-  throttleStats(name: string, { topBuckets = 10 } = {}): Promise<model.ThrottleStats> {
+  async throttleStats(
+    name: string,
+    options: { topBuckets?: number } = {},
+  ): Promise<model.ThrottleStats> {
+    checkOptions("throttleStats", options, { topBuckets: true });
+    const { topBuckets = 10 } = options;
     return this.#read(wire.getThrottleStats, { name, topBuckets }, `read throttle "${name}"`);
   }
 
@@ -124,7 +156,9 @@ export class Admin {
   }
 
   /** Moves all leaderships away from a node. `cancel` ends the drain instead. */
-  async drainNode(nodeId: bigint, { cancel = false } = {}): Promise<void> {
+  async drainNode(nodeId: bigint, options: { cancel?: boolean } = {}): Promise<void> {
+    checkOptions("drainNode", options, { cancel: true });
+    const { cancel = false } = options;
     await this.#write(wire.drainNode, { nodeId, drain: !cancel }, `drain node ${nodeId}`);
   }
 
@@ -134,7 +168,9 @@ export class Admin {
   }
 
   /** Enables or disables rebalancing, or pauses it for `pauseMs`. */
-  async setRebalancing(mode: model.Rebalancing, { pauseMs = 0 } = {}): Promise<void> {
+  async setRebalancing(mode: model.Rebalancing, options: { pauseMs?: number } = {}): Promise<void> {
+    checkOptions("setRebalancing", options, { pauseMs: true });
+    const { pauseMs = 0 } = options;
     await this.#write(wire.setRebalancing, { mode, pauseMs }, `set rebalancing to ${mode}`);
   }
 

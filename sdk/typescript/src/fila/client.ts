@@ -4,7 +4,12 @@ import { toBytes } from "../core/bytes.js";
 import { integer } from "../core/errors.js";
 import type { ClientOptions, CloseOptions, TlsOptions } from "../core/options.js";
 import { dialSocket, lookup } from "../core/socket.js";
-import { CLIENT_OPTIONS, type Known } from "../core/unknown-options.js";
+import {
+  CLIENT_OPTIONS,
+  checkClientOptions,
+  checkOptions,
+  type Known,
+} from "../core/unknown-options.js";
 import { Admin } from "./admin.js";
 import { Batcher } from "./batcher.js";
 import { Cluster } from "./cluster.js";
@@ -102,8 +107,8 @@ export async function open(
       return connection;
     },
   };
+  checkClientOptions("connect", options, FILA_OPTIONS);
   const cluster = new Cluster(seeds, network, options);
-  cluster.link.unknownOptions.checkClient("connect", options, FILA_OPTIONS);
   await cluster.link.start();
   return new FilaClient(cluster, options);
 }
@@ -127,7 +132,7 @@ export class FilaClient {
       (message) => resend && !!message.idempotencyKey,
       { keepsOrder: true },
     );
-    this.producer = new Producer(this.#enqueues, options, cluster.link.unknownOptions);
+    this.producer = new Producer(this.#enqueues, options);
     this.consumer = new Consumer(cluster, tracer);
     this.admin = new Admin(cluster);
   }
@@ -142,7 +147,9 @@ export class FilaClient {
    * settlements, and disconnects. Only the workers wait for a reconnect. If a cancelled handler has
    * not returned after 5 s, its message stays leased until the lease expires.
    */
-  async close({ timeoutMs = 5000 }: CloseOptions = {}): Promise<void> {
+  async close(options: CloseOptions = {}): Promise<void> {
+    checkOptions("close", options, { timeoutMs: true });
+    const { timeoutMs = 5000 } = options;
     const { link } = this.#cluster;
     const deadline = performance.now() + timeoutMs;
     const cancelled = this.consumer.cancelSubscriptions();

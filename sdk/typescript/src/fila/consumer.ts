@@ -2,7 +2,7 @@ import { noop, onAbort } from "../core/async.js";
 import { ClosedError, integer } from "../core/errors.js";
 import { Intervals } from "../core/intervals.js";
 import type { Inbox, Subscription } from "../core/subscription.js";
-import type { Known } from "../core/unknown-options.js";
+import { checkOptions, type Known } from "../core/unknown-options.js";
 import type { Cluster } from "./cluster.js";
 import type { Delivery } from "./delivery.js";
 import { type Handler, type Processor, processorOf } from "./handler.js";
@@ -49,14 +49,16 @@ const SUBSCRIBE_OPTIONS: Known<SubscribeOptions> = {
   throttles: true,
   signal: true,
 };
-const WORK_OPTIONS: Known<WorkOptions> = {
+/** @internal */
+export const WORKER_OPTIONS: Known<Omit<WorkOptions, "signal">> = {
   concurrency: true,
   timeoutMs: true,
   renewIntervalMs: true,
   onError: true,
   throttles: true,
-  signal: true,
 };
+const THROTTLE: Known<Throttle> = { name: true, limits: true, key: true, whenKeyMissing: true };
+const WORK_OPTIONS: Known<WorkOptions> = { ...WORKER_OPTIONS, signal: true };
 
 /** Receives messages. It needs the `consume` permission. */
 export class Consumer {
@@ -80,12 +82,13 @@ export class Consumer {
 
   /** Subscribes to a queue. The application must settle each delivery. */
   async subscribe(queue: string, options: SubscribeOptions = {}): Promise<Subscription<Delivery>> {
-    this.#cluster.link.unknownOptions.check("subscribe", options, SUBSCRIBE_OPTIONS);
+    checkOptions("subscribe", options, SUBSCRIBE_OPTIONS);
     return (await this.#openInbox(queue, options)).subscription;
   }
 
   /** Starts to run `handler` for each message of a queue, and renews the leases meanwhile. */
   async work(queue: string, handler: Handler, options: WorkOptions = {}): Promise<Worker> {
+    checkOptions("work", options, WORK_OPTIONS);
     return this.process(queue, processorOf(handler), options);
   }
 
@@ -100,8 +103,7 @@ export class Consumer {
     const renewIntervalMs = integer("renewIntervalMs", options.renewIntervalMs ?? 5000, 1);
     const { timeoutMs, throttles, signal, onError } = options;
     if (timeoutMs !== undefined) integer("timeoutMs", timeoutMs, 1);
-    const { log, unknownOptions, signal: closed } = this.#cluster.link;
-    unknownOptions.check("work", options, WORK_OPTIONS);
+    const { log, signal: closed } = this.#cluster.link;
     const inbox = await this.#openInbox(queue, { throttles, signal, prefetch: concurrency });
     const report = (event: string, error: unknown, delivery?: Delivery) => {
       // The application's callback must not run, or throw, in the middle of a state change.
@@ -151,6 +153,7 @@ export class Consumer {
   async #openInbox(queue: string, options: SubscribeOptions): Promise<Inbox<Delivery>> {
     if (this.#closing) throw new ClosedError();
     options.signal?.throwIfAborted();
+    for (const throttle of options.throttles ?? []) checkOptions("a throttle", throttle, THROTTLE);
     const subscriber = new Subscriber(this.#cluster, this.#leases, queue, options);
     this.#subscribers.add(subscriber);
     await subscriber.start(options.signal, () => this.#subscribers.delete(subscriber));

@@ -1,6 +1,7 @@
 import { toText } from "../core/bytes.js";
 import { errorText } from "../core/error-text.js";
 import { TandaError } from "../core/errors.js";
+import { checkOptions } from "../core/unknown-options.js";
 import { hasCode, isTransient, leaseLost } from "./errors.js";
 import { type CancelCause, permanent } from "./failure.js";
 import { Lease } from "./lease.js";
@@ -113,6 +114,7 @@ export class Delivery {
    * `SyntaxError` of an invalid payload like a `PermanentError`.
    */
   json<T = unknown>(options: { permanent?: boolean } = {}): T {
+    checkOptions("json", options, { permanent: true });
     if (!options.permanent) return JSON.parse(this.text());
     try {
       return JSON.parse(strictDecoder.decode(this.payload));
@@ -132,10 +134,9 @@ export class Delivery {
    * `on_failure` script receives `reason`, which for an error includes its causes. `retryAfterMs`
    * replaces the queue's backoff.
    */
-  async nack(
-    reason: unknown = "",
-    { retryAfterMs }: { retryAfterMs?: number } = {},
-  ): Promise<void> {
+  async nack(reason: unknown = "", options: { retryAfterMs?: number } = {}): Promise<void> {
+    checkOptions("nack", options, { retryAfterMs: true });
+    const { retryAfterMs } = options;
     const delayMs = toDelayMs("retryAfterMs", retryAfterMs);
     const text = errorText(reason);
     const prefixes = delayMs === 0 ? [REJECT_PREFIX] : [POSTPONE_PREFIX, COOLDOWN_PREFIX];

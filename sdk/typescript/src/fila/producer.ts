@@ -1,7 +1,7 @@
 import { toBytes } from "../core/bytes.js";
 import { withContext } from "../core/errors.js";
 import type { Abortable } from "../core/options.js";
-import type { Known, UnknownOptions } from "../core/unknown-options.js";
+import { ABORTABLE, checkOptions, type Known } from "../core/unknown-options.js";
 import type { Batcher } from "./batcher.js";
 import { hasCode } from "./errors.js";
 import { type HeaderNames, prepare } from "./message.js";
@@ -22,19 +22,16 @@ const MESSAGE_FIELDS: Known<JsonMessage> = {
   priority: true,
   ttlMs: true,
 };
-const SEND_OPTIONS: Known<Abortable> = { signal: true };
 
 /** Enqueues messages. It needs the `produce` permission. */
 export class Producer {
   readonly #batcher: Batcher<Message, Sent>;
   readonly #settings: Settings;
-  readonly #unknownOptions: UnknownOptions;
 
   /** @internal */
-  constructor(batcher: Batcher<Message, Sent>, settings: Settings, unknownOptions: UnknownOptions) {
+  constructor(batcher: Batcher<Message, Sent>, settings: Settings) {
     this.#batcher = batcher;
     this.#settings = settings;
-    this.#unknownOptions = unknownOptions;
   }
 
   /**
@@ -47,9 +44,8 @@ export class Producer {
       const prepared = prepare(message, this.#settings);
       // A delivery that is sent on, or a copy of one, has further fields.
       if (!("leaseExpiresAt" in message))
-        this.#unknownOptions.check("a message", message, MESSAGE_FIELDS);
-      if (options)
-        this.#unknownOptions.check("send", options, SEND_OPTIONS, ["the message", MESSAGE_FIELDS]);
+        checkOptions("a message", message as JsonMessage, MESSAGE_FIELDS);
+      checkOptions("send", options, ABORTABLE, ["the message", MESSAGE_FIELDS]);
       const next = (it: Message) => this.#batcher.add(it, options?.signal);
       const sent = this.#settings.tracer?.send(prepared, next) ?? next(prepared);
       return sent.then(

@@ -1,5 +1,6 @@
 import process from "node:process";
 import { noop, onAbort } from "../core/async.js";
+import { checkOptions } from "../core/unknown-options.js";
 import type { StopOptions } from "./worker.js";
 
 const SIGNALS = ["SIGTERM", "SIGINT"] as const;
@@ -25,8 +26,10 @@ export interface RunOptions extends StopOptions {
  */
 export async function runWorkers(
   workers: Iterable<Runnable | Promise<Runnable>>,
-  { timeoutMs, signal }: RunOptions = {},
+  options: RunOptions = {},
 ): Promise<void> {
+  checkOptions("runWorkers", options, { timeoutMs: true, signal: true });
+  const { timeoutMs, signal } = options;
   const starts = Array.from(workers, (worker) => Promise.resolve(worker));
   const stop = (options: StopOptions) => {
     for (const start of starts) start.then((worker) => worker.stop(options), noop);

@@ -2,6 +2,7 @@ import { Condition, noop, settledWithin } from "../core/async.js";
 import { TandaError } from "../core/errors.js";
 import { List } from "../core/list.js";
 import type { Inbox } from "../core/subscription.js";
+import { checkOptions } from "../core/unknown-options.js";
 import type { Delivery } from "./delivery.js";
 import { Job, type JobContext } from "./job.js";
 
@@ -58,7 +59,9 @@ export class Worker {
    * until its handler has returned, and then requeues the message without using an attempt. `stop`
    * waits at most 5 s for that. A further call can shorten the grace period, but not extend it.
    */
-  async stop({ timeoutMs = 30_000 }: StopOptions = {}): Promise<void> {
+  async stop(options: StopOptions = {}): Promise<void> {
+    checkOptions("stop", options, { timeoutMs: true });
+    const { timeoutMs = 30_000 } = options;
     this.#context.slots.close();
     const finished = Promise.allSettled([this.#inbox.cancel(), this.done]);
     await settledWithin(timeoutMs, finished);

@@ -4,7 +4,12 @@ import { ClosedError, integer } from "../core/errors.js";
 import { Link } from "../core/link.js";
 import type { ClientOptions, CloseOptions, TlsOptions } from "../core/options.js";
 import type { Subscription } from "../core/subscription.js";
-import { CLIENT_OPTIONS, type Known } from "../core/unknown-options.js";
+import {
+  CLIENT_OPTIONS,
+  checkClientOptions,
+  checkOptions,
+  type Known,
+} from "../core/unknown-options.js";
 import type { FireConnection } from "./connection.js";
 import { Connector, type Platform } from "./connector.js";
 import { Delivery } from "./delivery.js";
@@ -36,6 +41,13 @@ export interface FireOptions extends ClientOptions {
   onError?: (error: FireError) => void;
 }
 
+const BINDING: Known<model.Binding> = {
+  exchange: true,
+  key: true,
+  args: true,
+  queue: true,
+  toExchange: true,
+};
 const FIRE_OPTIONS: Known<FireOptions> = {
   ...CLIENT_OPTIONS,
   username: true,
@@ -71,6 +83,7 @@ export class FireClient {
   }
 
   private constructor(endpoints: Endpoints, platform: Platform, options: FireOptions) {
+    checkClientOptions("connect", options, FIRE_OPTIONS);
     const [endpoint] = endpoints;
     const { username = endpoint.username, password = endpoint.password } = options;
     if (options.token && (password !== "guest" || options.mechanism === "external")) {
@@ -103,7 +116,6 @@ export class FireClient {
       const settings = { hello, requestTimeoutMs, tcpKeepaliveMs, maxInFlight, onFlow, onError };
       return this.#restore(await connector.connect(link, settings));
     }, options);
-    link.unknownOptions.checkClient("connect", options, FIRE_OPTIONS);
     this.#link = link;
     this.#publisher = new Publisher(link, this.#topology, options.resend ?? false);
     onAbort(link.signal, () => {
@@ -117,6 +129,12 @@ export class FireClient {
     type: model.ExchangeType,
     options: model.ExchangeOptions = {},
   ): Promise<void> {
+    checkOptions("declareExchange", options, {
+      durable: true,
+      autoDelete: true,
+      internal: true,
+      args: true,
+    });
     const { durable = true, autoDelete, internal, args } = options;
     const header = { name, type, durable, auto_delete: autoDelete, internal, args: widened(args) };
     this.#topology.assertRoom();
@@ -130,13 +148,21 @@ export class FireClient {
   }
 
   /** Deletes an exchange. With `ifUnused`, it fails with 406 if the exchange has bindings. */
-  async deleteExchange(name: string, { ifUnused = false } = {}): Promise<void> {
+  async deleteExchange(name: string, options: { ifUnused?: boolean } = {}): Promise<void> {
+    checkOptions("deleteExchange", options, { ifUnused: true });
+    const { ifUnused = false } = options;
     await this.#request(Op.deleteExchange, () => ({ name, if_unused: ifUnused }));
     this.#topology.removeExchange(name);
   }
 
   /** Creates a queue. Fails with 406 if it exists with other settings. */
   async declareQueue(name: string, options: model.QueueOptions = {}): Promise<model.QueueInfo> {
+    checkOptions("declareQueue", options, {
+      durable: true,
+      exclusive: true,
+      autoDelete: true,
+      args: true,
+    });
     const { durable = true, exclusive, autoDelete, args } = options;
     const header = { name, durable, exclusive, auto_delete: autoDelete, args: widened(args) };
     this.#topology.assertRoom();
@@ -156,7 +182,12 @@ export class FireClient {
   }
 
   /** Deletes a queue, and returns the number of messages that it had. */
-  async deleteQueue(name: string, { ifUnused = false, ifEmpty = false } = {}): Promise<number> {
+  async deleteQueue(
+    name: string,
+    options: { ifUnused?: boolean; ifEmpty?: boolean } = {},
+  ): Promise<number> {
+    checkOptions("deleteQueue", options, { ifUnused: true, ifEmpty: true });
+    const { ifUnused = false, ifEmpty = false } = options;
     const conditions = { if_unused: ifUnused, if_empty: ifEmpty };
     const reply = await this.#queueRequest(Op.deleteQueue, name, conditions);
     this.#topology.removeQueue(name);
@@ -170,6 +201,7 @@ export class FireClient {
 
   /** Routes an exchange's matching messages to a queue or to another exchange. */
   async bind(binding: model.Binding): Promise<void> {
+    checkOptions("bind", binding, BINDING);
     this.#topology.assertRoom();
     await this.#request(Op.bind, () => this.#topology.bindingHeader(binding));
     this.#topology.addBinding(binding);
@@ -177,6 +209,7 @@ export class FireClient {
 
   /** Removes a binding. */
   async unbind(binding: model.Binding): Promise<void> {
+    checkOptions("unbind", binding, BINDING);
     await this.#request(Op.unbind, () => this.#topology.bindingHeader(binding));
     this.#topology.removeBinding(binding);
   }
@@ -206,7 +239,9 @@ export class FireClient {
   }
 
   /** Takes one message from a queue, or returns `undefined` if none is ready. */
-  async get(queue: string, { autoAck = false } = {}): Promise<Delivery | undefined> {
+  async get(queue: string, options: { autoAck?: boolean } = {}): Promise<Delivery | undefined> {
+    checkOptions("get", options, { autoAck: true });
+    const { autoAck = false } = options;
     const connection = await this.#connection();
     const reply = await connection.request(Op.get, {
       queue: this.#topology.nameOf(queue),
@@ -222,6 +257,14 @@ export class FireClient {
     queue: string,
     options: model.SubscribeOptions = {},
   ): Promise<Subscription<Delivery>> {
+    checkOptions("subscribe", options, {
+      prefetch: true,
+      autoAck: true,
+      exclusive: true,
+      tag: true,
+      args: true,
+      signal: true,
+    });
     const { signal } = options;
     const connection = await abortable(this.#connection(), signal);
     signal?.throwIfAborted();
@@ -248,8 +291,9 @@ export class FireClient {
    * Ends subscriptions, waits for confirms, and disconnects. The broker requeues unsettled
    * deliveries. It does not wait for a new connection.
    */
-  close({ timeoutMs = 5000 }: CloseOptions = {}): Promise<void> {
-    this.#closed ??= this.#close(timeoutMs);
+  async close(options: CloseOptions = {}): Promise<void> {
+    checkOptions("close", options, { timeoutMs: true });
+    this.#closed ??= this.#close(options.timeoutMs ?? 5000);
     return this.#closed;
   }
 

@@ -1,4 +1,5 @@
 import { toText } from "../core/bytes.js";
+import { checkOptions } from "../core/unknown-options.js";
 import type { FireConnection } from "./connection.js";
 import type { Properties, Table } from "./model.js";
 import { widen } from "./msgpack.js";
@@ -54,7 +55,9 @@ export class Delivery {
   }
 
   /** Requeues the message. With `requeue: false`, the queue dead-letters or drops it. */
-  nack({ requeue = true } = {}): boolean {
+  nack(options: { requeue?: boolean } = {}): boolean {
+    checkOptions("nack", options, { requeue: true });
+    const { requeue = true } = options;
     return this.#settle(Op.nack, { tag: this.#tag, requeue });
   }
 

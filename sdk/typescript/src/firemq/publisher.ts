@@ -2,9 +2,9 @@ import { abortable } from "../core/async.js";
 import { type Body, toBytes } from "../core/bytes.js";
 import { ClosedError, ConnectionError, withUnknownOutcome } from "../core/errors.js";
 import type { Link } from "../core/link.js";
-import type { Known } from "../core/unknown-options.js";
+import { checkOptions, type Known } from "../core/unknown-options.js";
 import type { FireConnection, Outgoing } from "./connection.js";
-import type { PublishOptions } from "./model.js";
+import type { Properties, PublishOptions } from "./model.js";
 import { widened } from "./msgpack.js";
 import { wireProperties } from "./protocol.js";
 import type { Topology } from "./topology.js";
@@ -22,6 +22,19 @@ const PUBLISH_OPTIONS: Known<PublishOptions> = {
   persistent: true,
   confirm: true,
   signal: true,
+};
+const PROPERTIES: Known<Properties> = {
+  contentType: true,
+  contentEncoding: true,
+  correlationId: true,
+  replyTo: true,
+  expiration: true,
+  messageId: true,
+  timestamp: true,
+  type: true,
+  userId: true,
+  appId: true,
+  priority: true,
 };
 
 /** Sends messages in order. They wait for a connection, for room, and while the broker pauses. */
@@ -45,7 +58,8 @@ export class Publisher {
     const confirmed = new Promise<void>((resolve, reject) => {
       const { confirm = true, persistent = true, mandatory, headers } = options;
       if (this.#closing) throw new ClosedError();
-      this.#link.unknownOptions.check("publish", options, PUBLISH_OPTIONS);
+      checkOptions("publish", options, PUBLISH_OPTIONS);
+      checkOptions("properties", options.properties, PROPERTIES);
       if (mandatory && !confirm) throw new TypeError("mandatory requires confirm; omit one option");
       const header = {
         seq: undefined,

@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { noop } from "../core/async.js";
 import { integer } from "../core/errors.js";
 import { Log } from "../core/log.js";
-import { type Known, UnknownOptions } from "../core/unknown-options.js";
+import { checkOptions, type Known } from "../core/unknown-options.js";
 import { permanent } from "../fila/failure.js";
 import { checkHandler } from "../fila/handler.js";
 import { JOB_HEADER, prepare, toKey } from "../fila/message.js";
@@ -18,6 +18,7 @@ import type {
   ScheduleEntry,
   ScheduleOptions,
 } from "./model.js";
+import { MESSAGE_OPTIONS, SCHEDULE_OPTIONS } from "./options.js";
 import { describeIssues, isPending, type StandardSchema, type Validation } from "./schema.js";
 import { UniqueKey } from "./unique.js";
 
@@ -50,11 +51,12 @@ export function defineJob<Input extends object = Record<string, unknown>, Args =
   if (typeof name !== "string" || name === "") {
     throw new TypeError(`the job's name is ${JSON.stringify(name)}; pass a text`);
   }
-  new UnknownOptions(new Log()).check("defineJob", options, OPTIONS);
+  checkOptions("defineJob", options, OPTIONS);
   const { attempts, backoff, timeoutMs, schema, unique } = options;
   if (attempts !== undefined) integer("attempts", attempts, 1);
   if (timeoutMs !== undefined) integer("timeoutMs", timeoutMs, 1);
   if (backoff) {
+    checkOptions("backoff", backoff, { initialMs: true, maxMs: true });
     const initialMs = integer("backoff.initialMs", backoff.initialMs, 0);
     integer("backoff.maxMs", backoff.maxMs, initialMs, Number.MAX_SAFE_INTEGER);
   }
@@ -107,6 +109,7 @@ export class JobDefinition<Input, Args = Input> {
    * uses the schema only for the key of `unique`, so it accepts arguments that the schema refuses.
    */
   message(args: Input, options: MessageOptions = {}): JobMessage {
+    checkOptions("message", options, MESSAGE_OPTIONS);
     const payload = this.#encode(args);
     const validation = this.#uniqueKey && this.#validate(payload);
     const unique = this.#uniqueKey?.derive(args as object, validation, defaultLog);
@@ -118,6 +121,7 @@ export class JobDefinition<Input, Args = Input> {
     const given: Record<string, unknown> = { ...options };
     const refused = ["delayMs", "idempotencyKey", "track"].find((it) => given[it] != null);
     if (refused) throw new TypeError(`the schedule "${name}" cannot have ${refused}; remove it`);
+    checkOptions("scheduleEntry", options, SCHEDULE_OPTIONS);
     return { definition: this, name: keyText("the schedule's name", name), args, options };
   }
 

@@ -4,8 +4,14 @@ import { toBytes, toText } from "../core/bytes.js";
 import { ClosedError, integer } from "../core/errors.js";
 import { Log } from "../core/log.js";
 import type { Abortable, CloseOptions } from "../core/options.js";
-import { type Known, UnknownOptions } from "../core/unknown-options.js";
+import {
+  ABORTABLE,
+  checkClientOptions,
+  checkOptions,
+  type Known,
+} from "../core/unknown-options.js";
 import type { FilaClient } from "../fila/client.js";
+import { WORKER_OPTIONS } from "../fila/consumer.js";
 import type { Sent } from "../fila/model.js";
 import { runWorkers } from "../fila/run.js";
 import type { Management } from "../management/client.js";
@@ -16,6 +22,7 @@ import { type JobDefinition, tenantOf, UNIQUE_HEADER, uniqueQueues } from "./def
 import { Dispatcher } from "./dispatcher.js";
 import { parseHandle } from "./keys.js";
 import type * as model from "./model.js";
+import { MESSAGE_OPTIONS, SCHEDULE_OPTIONS } from "./options.js";
 import { pollUntilFinal } from "./polling.js";
 import { ScheduleList } from "./schedule-list.js";
 import type { Change } from "./schedules.js";
@@ -35,15 +42,6 @@ const OPTIONS: Known<model.JobsOptions> = {
   onStatus: true,
   waitMs: true,
 };
-const MESSAGE_OPTIONS: Known<model.MessageOptions> = {
-  tenant: true,
-  delayMs: true,
-  priority: true,
-  ttlMs: true,
-  cost: true,
-  idempotencyKey: true,
-  headers: true,
-};
 const SEND_OPTIONS: Known<model.SendOptions> = { ...MESSAGE_OPTIONS, track: true, signal: true };
 const BATCH_OPTIONS: Known<model.BatchOptions<never, never>> = { ...MESSAGE_OPTIONS, final: true };
 
@@ -53,7 +51,6 @@ export class Jobs {
   readonly #middleware: readonly model.Middleware[];
   readonly #sender: Sender;
   readonly #log: Log;
-  readonly #unknownOptions: UnknownOptions;
   readonly #workers = new Set<JobWorker>();
   readonly #sendEnded = new Condition();
   #sends = 0;
@@ -67,8 +64,7 @@ export class Jobs {
       throw new TypeError(`the options have the type ${typeof options}; pass { url }`);
     }
     this.#log = new Log(options.log);
-    this.#unknownOptions = new UnknownOptions(this.#log);
-    this.#unknownOptions.checkClient("Jobs", options, OPTIONS);
+    checkClientOptions("Jobs", options, OPTIONS);
     this.#middleware = [...(options.middleware ?? [])];
     this.#backend = backend ?? new Broker(options, this.#log);
     this.#sender = new Sender(this.#backend, this.#middleware);
@@ -97,7 +93,7 @@ export class Jobs {
   ): Promise<Sent>;
   send<Input>(job: JobDefinition<Input, unknown>, args: Input, options: model.SendOptions = {}) {
     return this.#sending(async () => {
-      this.#unknownOptions.check("send", options, SEND_OPTIONS);
+      checkOptions("send", options, SEND_OPTIONS);
       const needsKey = options.track && options.idempotencyKey == null;
       const given = needsKey ? { ...options, idempotencyKey: randomUUID() } : options;
       const built = job.validMessage(args, given, this.#log);
@@ -109,7 +105,9 @@ export class Jobs {
   }
 
   /** Sends the result of `JobDefinition.message`, for example from an outbox. */
-  sendMessage(message: model.JobMessage, { signal }: Abortable = {}): Promise<Sent> {
+  async sendMessage(message: model.JobMessage, options: Abortable = {}): Promise<Sent> {
+    checkOptions("sendMessage", options, ABORTABLE);
+    const { signal } = options;
     return this.#sending(() => {
       // The relay of an outbox may not have the definition.
       if (UNIQUE_HEADER in message.headers) uniqueQueues.add(message.queue);
@@ -125,7 +123,8 @@ export class Jobs {
     options: model.BatchOptions<NoInfer<Input>, Final> = {},
   ): Promise<void> {
     return this.#sending(async () => {
-      this.#unknownOptions.check("sendBatch", options, BATCH_OPTIONS);
+      checkOptions("sendBatch", options, BATCH_OPTIONS);
+      checkOptions("final", options.final, { job: true, args: true });
       const tenant = tenantOf(options.tenant);
       const build = async (args: Input) => {
         const idempotencyKey = options.idempotencyKey?.(args);
@@ -186,12 +185,14 @@ export class Jobs {
     if (typeof options !== "object") {
       throw new TypeError(`the options have the type ${typeof options}; pass { timeoutMs }`);
     }
+    checkOptions("wait", options, { timeoutMs: true, signal: true });
     const job = parseHandle(handle);
     return pollUntilFinal((signal) => this.#backend.lookup.status(job, signal), options);
   }
 
   /** Removes a tracked job, and returns `false` if it is gone. A running job needs `force`. */
   async cancel(handle: string, options: model.CancelJobOptions = {}): Promise<boolean> {
+    checkOptions("cancel", options, { force: true, forgetKey: true });
     return this.#backend.lookup.cancel(parseHandle(handle), options);
   }
 
@@ -199,8 +200,10 @@ export class Jobs {
   async list<Args>(
     job: JobDefinition<never, Args>,
     state: "waiting" | "failed",
-    { limit = 1000 }: model.ListOptions = {},
+    options: model.ListOptions = {},
   ): Promise<model.ListedJob<Args>[]> {
+    checkOptions("list", options, { limit: true });
+    const { limit = 1000 } = options;
     if (state !== "waiting" && state !== "failed") {
       throw new TypeError(`the state is ${JSON.stringify(state)}; use "waiting" or "failed"`);
     }
@@ -218,6 +221,7 @@ export class Jobs {
 
   /** Starts to run jobs in the background. If the broker is down, the worker waits for it. */
   start(handlers: readonly model.JobHandler[], options: model.JobWorkerOptions = {}): JobWorker {
+    checkOptions("start", options, WORKER_OPTIONS);
     if (this.#closing) throw new ClosedError();
     if (handlers.length === 0) throw new TypeError("the list of handlers is empty; pass one");
     const starters = this.dispatchers(handlers).map(
@@ -238,13 +242,17 @@ export class Jobs {
    */
   async run(
     handlers: readonly model.JobHandler[],
-    { graceMs, signal, ...options }: model.JobWorkerOptions & Abortable & { graceMs?: number } = {},
+    given: model.JobWorkerOptions & Abortable & { graceMs?: number } = {},
   ): Promise<void> {
+    checkOptions("run", given, { ...WORKER_OPTIONS, graceMs: true, signal: true });
+    const { graceMs, signal, ...options } = given;
     await runWorkers([this.start(handlers, options)], { timeoutMs: graceMs, signal });
   }
 
   /** Stops the workers, waits for the sends that have started, and disconnects. */
-  async close({ timeoutMs = 5000 }: CloseOptions = {}): Promise<void> {
+  async close(options: CloseOptions = {}): Promise<void> {
+    checkOptions("close", options, { timeoutMs: true });
+    const { timeoutMs = 5000 } = options;
     this.#closing = true;
     const deadline = performance.now() + timeoutMs;
     const leftMs = () => Math.max(0, deadline - performance.now());
@@ -259,6 +267,7 @@ export class Jobs {
   }
 
   async #toChange({ definition, name, args, options }: model.ScheduleEntry): Promise<Change> {
+    checkOptions("schedule", options, SCHEDULE_OPTIONS);
     const { tenant, priority, ttlMs, cost, headers, ...times } = options;
     const ofJob = { tenant, priority, ttlMs, cost, headers };
     const message = await definition.validMessage(args as never, ofJob, this.#log);

@@ -1,5 +1,6 @@
 import { noop } from "../core/async.js";
 import { ClosedError } from "../core/errors.js";
+import { checkOptions } from "../core/unknown-options.js";
 import type { Runnable } from "../fila/run.js";
 import type { StopOptions } from "../fila/worker.js";
 
@@ -45,6 +46,7 @@ export class JobWorker implements Runnable {
 
   /** Takes no more jobs, and waits for the running ones as `Worker.stop` does. */
   async stop(options?: StopOptions): Promise<void> {
+    checkOptions("stop", options, { timeoutMs: true });
     this.#stopping.abort(new ClosedError());
     await Promise.allSettled(this.#starts.map(async (start) => (await start)?.stop(options)));
   }

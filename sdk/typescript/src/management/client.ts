@@ -2,7 +2,12 @@ import { backoff, sleep } from "../core/async.js";
 import { withUnknownOutcome } from "../core/errors.js";
 import { Log } from "../core/log.js";
 import type { Abortable } from "../core/options.js";
-import { type Known, UnknownOptions } from "../core/unknown-options.js";
+import {
+  ABORTABLE,
+  checkClientOptions,
+  checkOptions,
+  type Known,
+} from "../core/unknown-options.js";
 import { toKey } from "../fila/message.js";
 import type { Key, MessageInput, Throttle } from "../fila/model.js";
 import type { Producer } from "../fila/producer.js";
@@ -34,6 +39,7 @@ const OPTIONS: Known<model.ManagementOptions> = {
   timeoutMs: true,
   log: true,
 };
+const LOOKUP: Known<model.LookupOptions> = { by: true, fairnessKey: true, signal: true };
 
 interface RemovalJob extends model.Removal {
   id: string;
@@ -63,7 +69,7 @@ export class Management {
   constructor(http: Pick<Http, "request">, options: model.ManagementOptions);
   constructor(url: string | Pick<Http, "request">, options: model.ManagementOptions = {}) {
     this.#log = new Log(options.log);
-    new UnknownOptions(this.#log).checkClient("Management", options, OPTIONS);
+    checkClientOptions("Management", options, OPTIONS);
     this.#http = typeof url === "object" && "request" in url ? url : new Http(url, options);
     this.#vhost = options.vhost === undefined ? undefined : segment("vhost", options.vhost);
   }
@@ -77,8 +83,10 @@ export class Management {
   async ensureQueue(
     queue: string,
     settings: model.Settings = {},
-    { update = false, signal }: Abortable & { update?: boolean } = {},
+    options: Abortable & { update?: boolean } = {},
   ): Promise<boolean> {
+    checkOptions("ensureQueue", options, { update: true, signal: true });
+    const { update = false, signal } = options;
     const path = `${this.#path(queue)}/settings`;
     const wanted: model.Settings = JSON.parse(stringify(settings));
     try {
@@ -125,8 +133,10 @@ export class Management {
     throttle: string,
     bucket: Key | Key[],
     limits: Throttle["limits"],
-    { signal }: Abortable = {},
+    options: Abortable = {},
   ): Promise<void> {
+    checkOptions("setBucketLimits", options, ABORTABLE);
+    const { signal } = options;
     const query = this.#vhost === undefined ? "" : `?vhost=${this.#vhost}`;
     const path = `/api/tanda/throttles/${segment("the throttle", throttle)}/limits${query}`;
     await this.#http.request("PUT", path, signal, {
@@ -136,26 +146,36 @@ export class Management {
   }
 
   /** Returns a queue's pauses, cooldowns and limits. */
-  async controls(
-    queue: string,
-    { fairnessKey, signal }: model.ControlsOptions = {},
-  ): Promise<model.Controls> {
+  async controls(queue: string, options: model.ControlsOptions = {}): Promise<model.Controls> {
+    checkOptions("controls", options, { fairnessKey: true, signal: true });
+    const { fairnessKey, signal } = options;
     const path = `${this.#path(queue)}/controls?${toQuery({ fairnessKey })}`;
     return toControls(await this.#http.request("GET", path, signal));
   }
 
   /** Returns a message of the queue or its dead-letter queue, with its failed attempts. */
-  show(queue: string, id: Key, options: model.ShowOptions = {}): Promise<model.MessageInfo> {
+  async show(queue: string, id: Key, options: model.ShowOptions = {}): Promise<model.MessageInfo> {
+    checkOptions("show", options, { ...LOOKUP, payloadBytes: true, outcome: true });
     return this.#message("GET", queue, id, options);
   }
 
   /** Removes a message without dead-lettering it. A leased message needs `force`. */
-  cancel(queue: string, id: Key, options: model.CancelOptions = {}): Promise<model.MessageInfo> {
+  async cancel(
+    queue: string,
+    id: Key,
+    options: model.CancelOptions = {},
+  ): Promise<model.MessageInfo> {
+    checkOptions("cancel", options, { ...LOOKUP, force: true, forgetKey: true });
     return this.#message("DELETE", queue, id, options);
   }
 
   /** Ends a message's delay or backoff. */
-  release(queue: string, id: Key, options: model.ReleaseOptions = {}): Promise<model.MessageInfo> {
+  async release(
+    queue: string,
+    id: Key,
+    options: model.ReleaseOptions = {},
+  ): Promise<model.MessageInfo> {
+    checkOptions("release", options, { ...LOOKUP, payloadBytes: true });
     return this.#message("POST", queue, id, options, "/release");
   }
 
@@ -187,7 +207,9 @@ export class Management {
   }
 
   /** Returns the running and recently ended removals of a queue. */
-  async removals(queue: string, { signal }: Abortable = {}): Promise<model.RemovalList> {
+  async removals(queue: string, options: Abortable = {}): Promise<model.RemovalList> {
+    checkOptions("removals", options, ABORTABLE);
+    const { signal } = options;
     const path = `${this.#path(queue)}/removals`;
     const list = await this.#http.request<RemovalsResponse>("GET", path, signal);
     return { removals: list.removals.map(toRemovalStatus), partial: !!list.missing_nodes?.length };
@@ -197,8 +219,10 @@ export class Management {
   async cancelRemoval(
     queue: string,
     id: string,
-    { signal }: Abortable = {},
+    options: Abortable = {},
   ): Promise<model.RemovalStatus> {
+    checkOptions("cancelRemoval", options, ABORTABLE);
+    const { signal } = options;
     const path = `${this.#path(queue)}/removals/${segment("the removal", id)}`;
     return toRemovalStatus(await this.#http.request("DELETE", path, signal));
   }
@@ -238,12 +262,15 @@ export class Management {
   }
 
   /** Deletes a schedule, but not its messages. A missing one gives `schedule_not_found`. */
-  async deleteSchedule(queue: string, name: Key, { signal }: Abortable = {}): Promise<void> {
+  async deleteSchedule(queue: string, name: Key, options: Abortable = {}): Promise<void> {
+    checkOptions("deleteSchedule", options, ABORTABLE);
+    const { signal } = options;
     await this.#http.request("DELETE", this.#schedulePath(queue, name), signal);
   }
 
   /** Returns a queue's schedules by name. */
   async schedules(queue: string, filter: model.ScheduleFilter = {}): Promise<model.Schedule[]> {
+    checkOptions("schedules", filter, { fairnessKey: true, signal: true });
     return (await this.#list<ScheduleResponse>(queue, "schedules", filter)).map(toSchedule);
   }
 
@@ -304,6 +331,7 @@ export class Management {
 
   /** Returns a queue's matching batches, by fairness key and name. */
   async jobBatches(queue: string, filter: model.JobBatchFilter = {}): Promise<model.JobBatch[]> {
+    checkOptions("jobBatches", filter, { fairnessKey: true, state: true, signal: true });
     return (await this.#list<object>(queue, "batches", filter)).map(toJobBatch);
   }
 
