@@ -166,12 +166,9 @@ async fn a_killed_broker_comes_back_with_all_that_was_declared() {
 
 async fn outlive_a_kill(mut broker: Broker) {
     let client = broker.client().await;
-    let exchange = Exchange::new("transient", ExchangeKind::Fanout);
+    let exchange = Exchange::new("transient", ExchangeKind::Fanout).transient();
     client.declare_exchange(exchange).await.unwrap();
-    client
-        .declare_queue(Queue::named("kept").durable())
-        .await
-        .unwrap();
+    client.declare_queue(Queue::named("kept")).await.unwrap();
     let own = client
         .declare_queue(Queue::server_named().exclusive())
         .await
@@ -184,7 +181,7 @@ async fn outlive_a_kill(mut broker: Broker) {
             .unwrap();
     }
     let mut own_messages = client.subscribe(own.as_str()).open().await.unwrap();
-    let message = |body: String| Message::to("transient", "").persistent().body(body);
+    let message = |body: String| Message::to("transient", "").body(body);
     let confirmed = client.publish(message("before".to_owned())).await;
     assert_eq!(confirmed, Ok(Published::Taken));
     let stale = next(&mut own_messages).await;

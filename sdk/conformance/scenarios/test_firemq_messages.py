@@ -93,7 +93,7 @@ def test_rejected_message_is_dead_lettered(fire, broker, name):
 
 
 def test_unroutable_message_fails_only_when_mandatory(fire, name):
-    fire.publish(name).ok()
+    fire.publish(name, mandatory=False).ok()
     fire.publish(name, mandatory=True).error("unroutable", 312, outcome_unknown=False)
     fire.publish(fire.declare(name), mandatory=True).ok()
 

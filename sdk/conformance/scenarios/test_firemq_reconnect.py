@@ -127,7 +127,7 @@ def test_calls_wait_for_a_limited_time(connect, fire_proxy, name):
     fire.publish(name).error("closed", outcome_unknown=False)
     fire_proxy.is_up = True
     fire.wait_for_states("reconnecting", "connected")
-    fire.publish(name).ok()
+    fire.publish(fire.declare(name)).ok()
 
 
 def test_reconnecting_can_be_disabled(connect, fire_proxy, name):

@@ -189,6 +189,9 @@ func (c *Client) Publish(ctx context.Context, m Message) error {
 // publishers, [Options.MaxInFlight] messages are unconfirmed, or there is no connection; ctx limits
 // only that. The client copies m.
 func (c *Client) PublishAsync(ctx context.Context, m Message) (*Confirmation, error) {
+	if m.Exchange == "" && !m.AllowUnroutable {
+		m.Mandatory = true
+	}
 	confirmation := &Confirmation{done: make(chan struct{})}
 	if c.resend {
 		kept := m
@@ -208,6 +211,10 @@ func (c *Client) publish(ctx context.Context, m *Message, confirmation *Confirma
 	if m.Expiration < 0 || !m.Timestamp.IsZero() && m.Timestamp.Unix() < 0 {
 		return fmt.Errorf("%w: the expiration %v is negative, or the timestamp %v is before 1970",
 			tanda.ErrInvalid, m.Expiration, m.Timestamp)
+	}
+	if m.Mandatory && (confirmation == nil || m.AllowUnroutable) {
+		return fmt.Errorf("%w: Mandatory needs a confirm, and contradicts AllowUnroutable; "+
+			"use Publish with at most one of these fields", tanda.ErrInvalid)
 	}
 	return c.conns.with(ctx, func(s *session) error {
 		return s.publish(ctx, c.topology.address(m), m.Body, confirmation)

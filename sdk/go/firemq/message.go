@@ -17,8 +17,9 @@ type Message struct {
 	Properties
 	// Transient lets the broker keep the message only in memory.
 	Transient bool
-	// Mandatory fails the publish with [ErrUnroutable] if the message reaches no queue.
-	Mandatory bool
+	// Mandatory fails the publish with [ErrUnroutable] if the message reaches no queue. A confirmed
+	// publish to the default exchange is mandatory unless it has AllowUnroutable.
+	Mandatory, AllowUnroutable bool
 }
 
 // Properties are the standard properties of a message, as in AMQP.

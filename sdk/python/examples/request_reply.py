@@ -13,6 +13,7 @@ async def serve(client: firemq.AsyncClient, requests: firemq.AsyncSubscription) 
         with request.process():
             reply = firemq.Message.json(request.properties.reply_to or "", request.json() ** 2)
             reply.properties = firemq.Properties(correlation_id=request.properties.correlation_id)
+            reply.mandatory = False  # The requester may have gone, together with its queue.
             await client.publish(reply)
 
 

@@ -9,7 +9,9 @@ const serving = serve(await server.subscribe("example-squares"));
 async function serve(requests) {
   for await (const request of requests) {
     const { replyTo, correlationId } = request.properties;
-    await server.publishJson("", replyTo, request.json() ** 2, { properties: { correlationId } });
+    // The requester may have gone, together with its queue.
+    const options = { properties: { correlationId }, mandatory: false };
+    await server.publishJson("", replyTo, request.json() ** 2, options);
     request.ack();
   }
 }

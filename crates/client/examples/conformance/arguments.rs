@@ -43,6 +43,10 @@ impl<'a> Arguments<'a> {
         self.get(name).0 == true
     }
 
+    pub(crate) fn disabled(self, name: &str) -> bool {
+        !self.enabled(name)
+    }
+
     /// A flag that defaults to true.
     pub(crate) fn enabled(self, name: &str) -> bool {
         self.get(name).0 != false

@@ -6,7 +6,7 @@ use data_encoding::BASE64;
 use serde_json::{Value, json};
 use tanda_client::fire::{
     Binding, DeclaredQueue, Delivery, Exchange, FireClient, FireClientBuilder, Message, Published,
-    Queue, RequestError, Subscribe, Subscription,
+    Queue, ReplyCode, RequestError, Subscribe, Subscription,
 };
 
 use crate::arguments::{Arguments, With};
@@ -154,7 +154,8 @@ async fn topology(client: &FireClient, op: &str, command: Arguments<'_>) -> Repl
     Ok(match op {
         "declare_exchange" => {
             let exchange = Exchange::with_type(name, command.text("type"))
-                .when(command.enabled("durable"), Exchange::durable)
+                .when(command.flag("durable"), Exchange::durable)
+                .when(command.disabled("durable"), Exchange::transient)
                 .when(command.flag("auto_delete"), Exchange::auto_delete)
                 .when(command.flag("internal"), Exchange::internal)
                 .arguments(arguments);
@@ -162,7 +163,8 @@ async fn topology(client: &FireClient, op: &str, command: Arguments<'_>) -> Repl
         }
         "declare_queue" => {
             let queue = Queue::named(name)
-                .when(command.enabled("durable"), Queue::durable)
+                .when(command.flag("durable"), Queue::durable)
+                .when(command.disabled("durable"), Queue::transient)
                 .when(command.flag("auto_delete"), Queue::auto_delete)
                 .when(command.flag("exclusive"), Queue::exclusive)
                 .arguments(arguments);
@@ -196,7 +198,8 @@ fn message(message: Arguments<'_>, resend: bool) -> Result<Message, Failure> {
     Ok(Message::to(message.text("exchange"), message.text("key"))
         .body(message.bytes("body")?)
         .headers(fields(message.get("headers"))?)
-        .when(message.enabled("persistent"), Message::persistent)
+        .when(message.disabled("persistent"), Message::transient)
+        .when(message.disabled("mandatory"), Message::allow_unroutable)
         .when(message.flag("mandatory"), Message::mandatory)
         .when(resend, Message::resend_after_loss)
         .with(props.optional_text("content_type"), Message::content_type)
@@ -224,6 +227,9 @@ fn outcome(published: Result<Published, RequestError>) -> Reply {
             || Ok(done(())),
             |it| Err(Failure::new("unroutable", &it.message).set("code", it.code.to_wire())),
         ),
+        Err(error) if error.code() == Some(ReplyCode::NoRoute) => {
+            Err(Failure::from(error).set("kind", "unroutable"))
+        }
         // The broker refuses a publish only with a nack.
         Err(error @ RequestError::Refused(_)) => Err(Failure::from(error).set("kind", "nacked")),
         Err(error) => Err(error.into()),

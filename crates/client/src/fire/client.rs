@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tanda_wire::firemq::Url;
 use tanda_wire::firemq::url::USER_DEFAULT;
+use tanda_wire::firemq::{ReplyCode, Url};
 
 use super::consume::Subscribe;
 use super::core::{Answer, ConnectionConfig};
 use super::delivery::{Delivery, Origin};
 use super::error::{ConnectError, Rejection, RequestError};
 use super::hosts::Hosts;
-use super::message::{Message, Published};
+use super::message::{Message, Published, Unroutable};
 use super::shell::job::{Call, Job, Outgoing, PublishJob};
 use super::shell::protocol::FireMq;
 use super::shell::web_socket::WebDial;
@@ -69,7 +69,21 @@ impl FireClient {
     /// # Errors
     /// 406 if it exists with different settings, 403 without permission.
     pub async fn declare_exchange(&self, exchange: Exchange) -> Result<(), RequestError> {
-        self.call(Call::DeclareExchange(exchange)).await.map(drop)
+        let fallback = exchange.fallback().map(Call::DeclareExchange);
+        let call = Call::DeclareExchange(exchange);
+        self.declare(call, fallback).await.map(drop)
+    }
+
+    /// The server does not say which setting differs, so the client tries the transient form.
+    async fn declare(&self, call: Call, fallback: Option<Call>) -> Result<Answer, RequestError> {
+        let differs = |error: &RequestError| error.code() == Some(ReplyCode::PreconditionFailed);
+        match (self.call(call).await, fallback) {
+            (Err(first), Some(fallback)) if differs(&first) => {
+                let result = self.call(fallback).await;
+                result.map_err(|second| if differs(&second) { first } else { second })
+            }
+            (result, _) => result,
+        }
     }
 
     /// Checks that an exchange exists.
@@ -114,7 +128,8 @@ impl FireClient {
     /// without permission.
     pub async fn declare_queue(&self, queue: Queue) -> Result<DeclaredQueue, RequestError> {
         let asked = queue.name().to_owned();
-        let mut declared = declared(self.call(Call::DeclareQueue(queue)).await?);
+        let fallback = queue.fallback().map(Call::DeclareQueue);
+        let mut declared = declared(self.declare(Call::DeclareQueue(queue), fallback).await?);
         if declared.name.is_empty() {
             declared.name = asked;
         }
@@ -197,7 +212,10 @@ impl FireClient {
     ///
     /// # Errors
     /// Fails if the client is closed.
-    pub async fn submit(&self, message: Message) -> Result<Confirm, RequestError> {
+    pub async fn submit(&self, mut message: Message) -> Result<Confirm, RequestError> {
+        if message.exchange.is_empty() {
+            message.if_unroutable.get_or_insert(Unroutable::Fail);
+        }
         let message = Outgoing::new(message);
         let permit = self.handle.window_permit(message.size()).await;
         let (reply, result) = Response::channel();
@@ -216,7 +234,7 @@ impl FireClient {
     /// # Errors
     /// Fails if the message is mandatory.
     pub async fn post(&self, message: Message) -> Result<(), RequestError> {
-        if message.is_mandatory {
+        if message.if_unroutable == Some(Unroutable::Return) {
             return Err(RequestError::MandatoryUnconfirmed);
         }
         let message = Outgoing::new(message);

@@ -17,7 +17,6 @@ use crate::message::whole_ms;
 /// use tanda_client::fire::Message;
 ///
 /// let message = Message::to("events", "order.new")
-///     .persistent()
 ///     .content_type("application/json")
 ///     .header("customer", "c-7")
 ///     .expires_after(Duration::from_secs(60))
@@ -28,8 +27,8 @@ use crate::message::whole_ms;
 pub struct Message {
     pub(crate) exchange: Arc<str>,
     pub(crate) key: Arc<str>,
-    pub(crate) is_mandatory: bool,
-    pub(crate) is_persistent: bool,
+    pub(crate) if_unroutable: Option<Unroutable>,
+    pub(crate) is_transient: bool,
     pub(crate) is_resent: bool,
     texts: Vec<(Text, String)>,
     priority: u8,
@@ -37,6 +36,14 @@ pub struct Message {
     timestamp_s: u64,
     headers: Fields,
     pub(crate) body: Bytes,
+}
+
+/// The result of a publish that reaches no queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Unroutable {
+    Drop,
+    Return,
+    Fail,
 }
 
 /// A string-valued property.
@@ -62,23 +69,38 @@ impl Message {
         }
     }
 
-    /// Creates an empty message for a queue, routed through the default exchange.
+    /// Creates an empty message for a queue, routed through the default exchange. If the queue is
+    /// missing, a confirmed publish fails with 312.
     pub fn to_queue(queue: impl Into<Arc<str>>) -> Self {
         Self::to("", queue)
     }
 
-    /// Marks the message persistent: in a durable queue it is written to disk and survives a server
-    /// restart.
+    /// Marks the message persistent, which is the default: in a durable queue it is written to disk
+    /// and survives a server restart.
     #[must_use]
     pub const fn persistent(mut self) -> Self {
-        self.is_persistent = true;
+        self.is_transient = false;
+        self
+    }
+
+    /// Lets the server keep the message only in memory.
+    #[must_use]
+    pub const fn transient(mut self) -> Self {
+        self.is_transient = true;
         self
     }
 
     /// Marks the message mandatory: it is returned if unroutable ([`Published::Returned`]).
     #[must_use]
     pub const fn mandatory(mut self) -> Self {
-        self.is_mandatory = true;
+        self.if_unroutable = Some(Unroutable::Return);
+        self
+    }
+
+    /// Lets the default exchange drop the message if its queue is missing, as other exchanges do.
+    #[must_use]
+    pub const fn allow_unroutable(mut self) -> Self {
+        self.if_unroutable = Some(Unroutable::Drop);
         self
     }
 
@@ -244,7 +266,7 @@ impl Message {
 #[must_use = "a mandatory message may have been returned"]
 pub enum Published {
     /// The server accepted the message: on disk if it is persistent and its queue durable,
-    /// otherwise in memory. A message that is not mandatory may have reached no queue.
+    /// otherwise in memory. Unless it is mandatory, a named exchange may have dropped it.
     Taken,
     /// The mandatory message was unroutable.
     Returned(Box<Returned>),

@@ -19,11 +19,11 @@
 //!
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let fire = FireClient::connect("fire://guest:guest@127.0.0.1:5673/").await?;
-//! fire.declare_exchange(Exchange::new("events", ExchangeKind::Topic).durable()).await?;
-//! fire.declare_queue(Queue::named("orders").durable()).await?;
+//! fire.declare_exchange(Exchange::new("events", ExchangeKind::Topic)).await?;
+//! fire.declare_queue(Queue::named("orders")).await?;
 //! fire.bind(Binding::to_queue("events", "orders").key("order.*")).await?;
 //!
-//! let message = Message::to("events", "order.new").persistent().mandatory().body("42");
+//! let message = Message::to("events", "order.new").mandatory().body("42");
 //! let published = fire.publish(message).await?;
 //! assert!(published.returned().is_none(), "a queue has received it");
 //!
@@ -39,10 +39,10 @@
 //! ```
 //!
 //! # Delivery guarantees
-//! A confirmed persistent message in a durable queue is on the broker's disk. The client holds a
-//! delivery until it is settled ([`Delivery::ack`], [`Delivery::nack`]). If the connection closes
-//! first, the broker requeues the message, so consumers must tolerate duplicates. The server does
-//! not reply to settlements.
+//! Queues and exchanges are durable by default, and messages persistent, so a confirmed message is
+//! on the broker's disk. The client holds a delivery until it is settled ([`Delivery::ack`],
+//! [`Delivery::nack`]). If the connection closes first, the broker requeues the message, so
+//! consumers must tolerate duplicates. The server does not reply to settlements.
 //!
 //! # Errors
 //! Requests fail with a [`RequestError`], which reports whether a retry may succeed

@@ -40,14 +40,15 @@ impl ExchangeKind {
 /// ```
 /// use tanda_client::fire::{Exchange, ExchangeKind};
 ///
-/// let events = Exchange::new("events", ExchangeKind::Topic).durable();
+/// let events = Exchange::new("events", ExchangeKind::Topic);
 /// assert_eq!(events.name(), "events");
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Exchange {
     name: String,
     kind: String,
-    is_durable: bool,
+    /// `None` creates it durable, and also accepts a transient one.
+    is_durable: Option<bool>,
     is_auto_delete: bool,
     is_internal: bool,
     arguments: Fields,
@@ -64,18 +65,30 @@ impl Exchange {
         Self {
             name: name.into(),
             kind: kind.into(),
-            is_durable: false,
+            is_durable: None,
             is_auto_delete: false,
             is_internal: false,
             arguments: Fields::new(),
         }
     }
 
-    /// Makes the exchange survive a server restart.
+    /// Refuses an existing transient exchange, which a declaration accepts by default.
     #[must_use]
     pub const fn durable(mut self) -> Self {
-        self.is_durable = true;
+        self.is_durable = Some(true);
         self
+    }
+
+    /// Lets a server restart delete the exchange. By default, a new exchange is durable.
+    #[must_use]
+    pub const fn transient(mut self) -> Self {
+        self.is_durable = Some(false);
+        self
+    }
+
+    /// The declaration to try if the exchange exists with other settings.
+    pub(crate) fn fallback(&self) -> Option<Self> {
+        self.is_durable.is_none().then(|| self.clone().transient())
     }
 
     /// Deletes the exchange when its last binding is removed.
@@ -114,7 +127,7 @@ impl Exchange {
         DeclareExchange {
             name: &self.name,
             kind: &self.kind,
-            durable: self.is_durable,
+            durable: self.is_durable.unwrap_or(true),
             auto_delete: self.is_auto_delete,
             internal: self.is_internal,
             args: RawMap::from_checked(arguments),
@@ -133,7 +146,6 @@ impl Exchange {
 /// use tanda_client::fire::{Fields, Queue};
 ///
 /// let work = Queue::named("work")
-///     .durable()
 ///     .arguments(Fields::new().set("x-dead-letter-exchange", "failed"));
 /// let answers = Queue::server_named().exclusive();
 /// assert_eq!((work.name(), answers.name()), ("work", ""));
@@ -141,7 +153,8 @@ impl Exchange {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Queue {
     name: String,
-    is_durable: bool,
+    /// `None` creates it durable, and also accepts a transient one.
+    is_durable: Option<bool>,
     is_exclusive: bool,
     is_auto_delete: bool,
     arguments: Fields,
@@ -152,7 +165,7 @@ impl Queue {
     pub fn named(name: impl Into<String>) -> Self {
         Self {
             name: name.into(),
-            is_durable: false,
+            is_durable: None,
             is_exclusive: false,
             is_auto_delete: false,
             arguments: Fields::new(),
@@ -166,11 +179,23 @@ impl Queue {
         Self::named("")
     }
 
-    /// Makes the queue survive a server restart.
+    /// Refuses an existing transient queue, which a declaration accepts by default.
     #[must_use]
     pub const fn durable(mut self) -> Self {
-        self.is_durable = true;
+        self.is_durable = Some(true);
         self
+    }
+
+    /// Lets a server restart delete the queue. By default, a new queue is durable.
+    #[must_use]
+    pub const fn transient(mut self) -> Self {
+        self.is_durable = Some(false);
+        self
+    }
+
+    /// The declaration to try if the queue exists with other settings.
+    pub(crate) fn fallback(&self) -> Option<Self> {
+        self.is_durable.is_none().then(|| self.clone().transient())
     }
 
     /// Restricts the queue to this connection and deletes it when the connection closes. After a
@@ -213,7 +238,7 @@ impl Queue {
     pub(crate) fn to_wire<'a>(&'a self, arguments: &'a [u8]) -> DeclareQueue<'a> {
         DeclareQueue {
             name: &self.name,
-            durable: self.is_durable,
+            durable: self.is_durable.unwrap_or(true),
             exclusive: self.is_exclusive,
             auto_delete: self.is_auto_delete,
             args: RawMap::from_checked(arguments),

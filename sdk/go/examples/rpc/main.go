@@ -29,6 +29,7 @@ func main() {
 		stopped <- client.Work(serving, "go-upper", nil, func(ctx context.Context, request *firemq.Delivery) error {
 			reply := firemq.Text("", request.ReplyTo, strings.ToUpper(request.Text()))
 			reply.CorrelationID = request.CorrelationID
+			reply.AllowUnroutable = true // The requester may have gone, together with its queue.
 			return client.Publish(ctx, reply)
 		})
 	}()

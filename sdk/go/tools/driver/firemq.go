@@ -116,7 +116,8 @@ func fireMessage(a object) firemq.Message {
 	p := a.object("props")
 	m := firemq.Message{
 		Exchange: a.string("exchange"), Key: a.string("key"), Body: a.bytes("body"),
-		Mandatory: a.bool("mandatory"), Transient: a["persistent"] == false, Headers: table(a.object("headers")),
+		Mandatory: a.bool("mandatory"), AllowUnroutable: a["mandatory"] == false,
+		Transient: a["persistent"] == false, Headers: table(a.object("headers")),
 		ContentType: p.string("content_type"), ContentEncoding: p.string("content_encoding"),
 		CorrelationID: p.string("correlation_id"), ReplyTo: p.string("reply_to"),
 		MessageID: p.string("message_id"), Type: p.string("type"), UserID: p.string("user_id"),

@@ -36,7 +36,10 @@ export interface Properties {
 export interface PublishOptions extends Abortable {
   properties?: Properties;
   headers?: Table;
-  /** Rejects with `UnroutableError` if no queue receives the message. It requires `confirm`. */
+  /**
+   * Rejects with `UnroutableError` if no queue receives the message. It requires `confirm`.
+   * Default: `true` for a confirmed publish to the default exchange.
+   */
   mandatory?: boolean;
   /** Whether a durable queue writes the message to disk. Default: `true`. */
   persistent?: boolean;

@@ -56,7 +56,8 @@ export class Publisher {
 
   publish(exchange: string, key: string, body: Body, options: PublishOptions): Promise<void> {
     const confirmed = new Promise<void>((resolve, reject) => {
-      const { confirm = true, persistent = true, mandatory, headers } = options;
+      const { confirm = true, persistent = true, headers } = options;
+      const mandatory = options.mandatory ?? (confirm && !exchange);
       if (this.#closing) throw new ClosedError();
       checkOptions("publish", options, PUBLISH_OPTIONS);
       checkOptions("properties", options.properties, PROPERTIES);
@@ -66,7 +67,7 @@ export class Publisher {
         exchange: exchange || undefined,
         key,
         persistent,
-        mandatory,
+        mandatory: mandatory || undefined,
         props: undefined,
         headers: widened(headers),
       };

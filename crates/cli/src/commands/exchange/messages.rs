@@ -73,10 +73,10 @@ pub(super) async fn send(args: SendArgs, target: Target) -> Result<(), Failure> 
         headers = headers.set(name.as_str(), value.as_str());
     }
     let mut template = Message::to(args.exchange.as_str(), args.key.as_str());
-    template = template.persistent().headers(headers);
-    if !args.allow_unroutable {
-        template = template.mandatory();
-    }
+    template = match args.allow_unroutable {
+        true => template.headers(headers).allow_unroutable(),
+        false => template.headers(headers).mandatory(),
+    };
     let Connection { fire, json } = args.connection.open(target).await?;
     // Read input only after the login, which may prompt for a password.
     let mut input = Input::of(args.messages, Vec::new(), args.lines);
@@ -177,7 +177,7 @@ async fn print(
 ) -> Result<(), Failure> {
     let action = format!("listen to exchange {exchange:?}");
     let failed = |error: RequestError| refused(&action, &error);
-    let queue = fire.declare_queue(Queue::server_named().exclusive());
+    let queue = fire.declare_queue(Queue::server_named().exclusive().transient());
     let queue = queue.await.map_err(failed)?.name;
     let binding = Binding::to_queue(exchange, queue.as_str()).key(key);
     fire.bind(binding).await.map_err(failed)?;

@@ -142,9 +142,10 @@ pub(super) async fn declare(verb: Verb, args: DeclareArgs, target: Target) -> Re
     }
     let kind = args.kind.name();
     let mut exchange = Exchange::with_type(args.name.as_str(), &kind).arguments(arguments);
-    if !args.transient {
-        exchange = exchange.durable();
-    }
+    exchange = match args.transient {
+        true => exchange.transient(),
+        false => exchange.durable(),
+    };
     if args.auto_delete {
         exchange = exchange.auto_delete();
     }

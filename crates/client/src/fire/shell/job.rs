@@ -14,10 +14,11 @@ use super::protocol::FireMq;
 use super::restore::Step;
 use super::subscriber::Subscriber;
 use crate::driver::{Handle, Permit, Response, SubscriptionId};
+use crate::fire::Returned;
 use crate::fire::core::declared::Declared;
 use crate::fire::core::{Answer, Request};
-use crate::fire::error::RequestError;
-use crate::fire::message::{Message, Published};
+use crate::fire::error::{Rejection, RequestError};
+use crate::fire::message::{Message, Published, Unroutable};
 use crate::fire::topology::{Binding, Exchange, Queue};
 
 pub(crate) type PublishResult = Result<Published, RequestError>;
@@ -36,7 +37,7 @@ pub(crate) struct Replied {
 pub(crate) struct Outgoing {
     exchange: Arc<str>,
     key: Arc<str>,
-    is_mandatory: bool,
+    if_unroutable: Unroutable,
     is_persistent: bool,
     is_resent: bool,
     props: Vec<u8>,
@@ -51,8 +52,8 @@ impl Outgoing {
             headers: message.encode_headers(),
             exchange: message.exchange,
             key: message.key,
-            is_mandatory: message.is_mandatory,
-            is_persistent: message.is_persistent,
+            if_unroutable: message.if_unroutable.unwrap_or(Unroutable::Drop),
+            is_persistent: !message.is_transient,
             is_resent: message.is_resent,
             body: message.body,
         }
@@ -75,7 +76,7 @@ impl Outgoing {
             seq: 0,
             exchange: &self.exchange,
             key,
-            mandatory: self.is_mandatory,
+            mandatory: self.if_unroutable != Unroutable::Drop,
             persistent: self.is_persistent,
             props: Props::from_checked(&self.props),
             headers: RawMap::from_checked(&self.headers),
@@ -98,6 +99,20 @@ impl PublishJob {
     /// Whether to resend it after a disconnect, at the risk of a duplicate.
     pub(crate) const fn is_repeatable(&self) -> bool {
         self.message.is_resent
+    }
+
+    /// Reports a confirm, which follows the return of an unroutable message.
+    pub(crate) fn confirm(self, returned: Option<Box<Returned>>) {
+        let result = match returned {
+            None => Ok(Published::Taken),
+            Some(it) if self.message.if_unroutable == Unroutable::Fail => {
+                let key = &self.message.key;
+                let text = format!("the queue {key:?} does not exist; declare it first");
+                Err(RequestError::Refused(Rejection::new(it.code, text)))
+            }
+            Some(it) => Ok(Published::Returned(it)),
+        };
+        self.finish(result);
     }
 
     /// Reports the outcome if the caller is still waiting.

@@ -19,7 +19,6 @@ use crate::driver::{Backlog, ConnectionCore, Handle, Loss, Protocol, Subscriptio
 use crate::fire::core::declared::{DECLARED_MAX, Declared};
 use crate::fire::core::{Answer, Event, Received};
 use crate::fire::error::{Rejection, RequestError, SubscriptionError};
-use crate::fire::message::Published;
 
 pub(super) type Connection = crate::fire::core::Connection<InFlight>;
 
@@ -249,7 +248,7 @@ impl FireMq {
             }
             Event::Confirmed { context, returned } => {
                 if let InFlight::Publish(job) = context {
-                    job.finish(Ok(returned.map_or(Published::Taken, Published::Returned)));
+                    job.confirm(returned);
                 }
             }
             Event::Delivery { sub, received } => {

@@ -243,7 +243,7 @@ class AsyncClient:
         elif message.mandatory:
             raise InvalidArgumentError("mandatory requires confirm; omit one of the two options")
         else:
-            await self._publisher.post(await self._encode(message))
+            await self._publisher.post(await self._encode(message, confirm=False))
 
     async def submit(self, message: Message) -> asyncio.Future[None]:
         """Start publishing a message, and return a future of its confirm.
@@ -301,10 +301,10 @@ class AsyncClient:
             session.unsettled[delivery._tag] = None
         return delivery
 
-    async def _encode(self, message: Message) -> bytearray:
+    async def _encode(self, message: Message, *, confirm: bool = True) -> bytearray:
         if not self._reconnector.live:
             await self._reconnector.wait()  # A reconnect may rename a queue that the message names.
-        return self._publisher.encode(message)
+        return self._publisher.encode(message, confirm=confirm)
 
     async def _request(self, op: Op, header: Header) -> Header:
         session = await self._reconnector.wait()

@@ -51,8 +51,11 @@ class Message:
     """Values of any MessagePack type."""
     properties: Properties | None = None
     persistent: bool = True
-    mandatory: bool = False
-    """Whether publishing raises `UnroutableError` if no queue receives the message."""
+    mandatory: bool | None = None
+    """Whether publishing raises `UnroutableError` if no queue receives the message.
+
+    By default, a confirmed publish to the default exchange does.
+    """
 
     @classmethod
     def json(cls, routing_key: str, value: object, *, exchange: str = "") -> Self:
@@ -107,22 +110,33 @@ class Delivery:
         self._session.settle(wire.Op.NACK, header)
 
     @contextmanager
-    def process(self, *, requeue: bool = False) -> Iterator[None]:
-        """Ack after the block, or nack with `requeue` if the block raises.
+    def process(self, *, requeue: bool = True) -> Iterator[None]:
+        """Ack after the block, or requeue the message if the block raises.
 
+        The requeue follows a delay that doubles from 0.1 s to 10 s while the message keeps failing.
+        With `requeue=False`, the queue dead-letters or drops the message instead.
         If the connection was lost meanwhile, the broker delivers the message again.
         """
         try:
             yield
         except BaseException as error:
             with suppress(StaleDeliveryError):
-                # An interrupt or a cancellation says nothing about the message.
-                self.nack(requeue=requeue or not isinstance(error, Exception))
+                if not isinstance(error, Exception):
+                    self.nack()  # An interrupt or a cancellation says nothing about the message.
+                elif requeue:
+                    self._session.requeue_later(self._tag, self._hash())
+                else:
+                    self.nack(requeue=False)
             raise
         try:
             self.ack()
+            if self.redelivered:
+                self._session.forget_failures(self._hash())
         except StaleDeliveryError as error:
             self._session.log.warning("cannot settle %s: %s", self, error)
+
+    def _hash(self) -> int:
+        return hash((self.exchange, self.routing_key, self.body))
 
     def __repr__(self) -> str:
         return f"<Delivery {self.exchange!r} {self.routing_key!r}, {len(self.body)} bytes>"

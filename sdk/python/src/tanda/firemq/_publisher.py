@@ -44,14 +44,14 @@ class Publisher:
         self._unconfirmed: OrderedDict[int, _Publish] = OrderedDict()
         self._resend_timer: asyncio.TimerHandle | None = None
 
-    def encode(self, message: Message) -> bytearray:
+    def encode(self, message: Message, *, confirm: bool = True) -> bytearray:
         key, body = message.routing_key, message.body
         header: Header = {"seq": _SEQ_PLACEHOLDER, "key": key, "persistent": message.persistent}
         if message.exchange:
             header["exchange"] = message.exchange
         else:
             header["key"] = self._topology.current(key)
-        if message.mandatory:
+        if (confirm and not message.exchange) if message.mandatory is None else message.mandatory:
             header["mandatory"] = True
         if message.headers:
             header["headers"] = dict(message.headers)

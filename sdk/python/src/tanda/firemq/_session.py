@@ -3,6 +3,7 @@
 import asyncio
 import itertools
 import threading
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Protocol
 
@@ -15,6 +16,7 @@ from .._session import Session
 from . import _wire as wire
 from ._endpoint import Endpoint
 from ._message import Delivery
+from ._requeues import DelayedRequeues
 from ._wire import Header, Op
 
 _HELLO, _CLOSE = -1, -2  # These two requests have no ID on the wire.
@@ -47,6 +49,7 @@ class FireSession(Session[tuple[Header, bytes]]):
         self.flowing.set()
         self.sinks: dict[int, Sink] = {}
         self.unsettled: dict[int, Sink | None] = {}
+        self._requeues = DelayedRequeues(self._requeue_unsettled)
         self.log = Log()
         self.confirms: Confirms | None = None
         """Only the session that wins its round of attempts gets the client's publisher."""
@@ -97,19 +100,30 @@ class FireSession(Session[tuple[Header, bytes]]):
 
     def settle(self, op: Op, header: Header) -> None:
         """Send an ack or a nack, from any thread."""
+        self._on_loop(self._settle, op, header)
+
+    def requeue_later(self, tag: int, message_hash: int) -> None:
+        """Requeue a delivery after a delay that grows with its failures, from any thread."""
+        self._on_loop(self._requeue_later, tag, message_hash)
+
+    def forget_failures(self, message_hash: int) -> None:
+        self._on_loop(self._requeues.forget, message_hash)
+
+    def _on_loop[*Args](self, call: Callable[[*Args], None], *args: *Args) -> None:
         if error := self.link.error:
             raise StaleDeliveryError(f"the broker has requeued the delivery: {error}")
         if threading.get_ident() == self._thread:
-            self._settle(op, header)
+            call(*args)
         else:
             with suppress(RuntimeError):  # The client has just closed, which requeues the message.
-                self._loop.call_soon_threadsafe(self._settle, op, header)
+                self._loop.call_soon_threadsafe(call, *args)
 
     def on_idle(self) -> None:
         self.send(Op.PING, {})
 
     def on_lost(self, error: TandaError) -> None:
         super().on_lost(error)
+        self._requeues.flush()
         self.flowing.set()
         if self.confirms:
             self.confirms.on_lost(error)
@@ -118,11 +132,23 @@ class FireSession(Session[tuple[Header, bytes]]):
 
     def _settle(self, op: Op, header: Header) -> None:
         tag = header["tag"]
-        if tag in self.unsettled and not self.link.error:
+        if self._awaits_settlement(tag):
+            if header["multiple"]:
+                self._requeues.flush(tag)  # An ack would remove those messages too.
             self.send(op, header)
             for it in [it for it in self.unsettled if it <= tag] if header["multiple"] else [tag]:
                 if sink := self.unsettled.pop(it):
                     sink._on_settled()
+
+    def _awaits_settlement(self, tag: int) -> bool:
+        return tag in self.unsettled and tag not in self._requeues and not self.link.error
+
+    def _requeue_later(self, tag: int, message_hash: int) -> None:
+        if self._awaits_settlement(tag):
+            self._requeues.add(tag, message_hash)
+
+    def _requeue_unsettled(self, tag: int) -> None:
+        self._settle(Op.NACK, {"tag": tag, "multiple": False, "requeue": True})
 
     def _on_frame(self, frame: bytes) -> None:
         op, header, payload = wire.decode(frame)
