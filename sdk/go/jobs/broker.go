@@ -24,6 +24,10 @@ type broker struct {
 }
 
 func newBroker(url string, opts Options) (*broker, error) {
+	if opts.VHost != "" && opts.FilaAddrs != "" {
+		return nil, invalid("a Fila listener cannot select the virtual host %q; remove FilaAddrs, "+
+			"or replace VHost with an API key that is bound to it", opts.VHost)
+	}
 	url = cmp.Or(url, os.Getenv("TANDA_URL"), "http://127.0.0.1:15672")
 	u, err := link.ParseURL(url)
 	if err != nil {

@@ -28,7 +28,8 @@ type Options struct {
 	// TLS has the certificates for an https URL and for FilaAddrs.
 	TLS *tls.Config
 	// FilaAddrs is a list as for [fila.Dial], for a broker without HTTP upgrades. These connections
-	// use TLS if TLS is set or the URL has https. They accept no user, and ignore VHost.
+	// use TLS if TLS is set or the URL has https. They accept no user, and the API key decides
+	// their virtual host, so NewClient refuses VHost with this option.
 	FilaAddrs string
 	// Name identifies the client in lists of connections and in histories. The default is HOST:PID.
 	Name string

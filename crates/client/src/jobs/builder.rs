@@ -75,7 +75,8 @@ impl JobsBuilder {
 
     /// Connects to Fila listeners, as [`ClientBuilder::address`] does, instead of upgrading an
     /// HTTP connection. The client uses TLS if the URL does, or if [`tls`](Self::tls) is set.
-    /// A listener accepts no user's password, and the API key or token decides the virtual host.
+    /// A listener accepts no user's password, and the API key or token decides the virtual host,
+    /// so [`build`](Self::build) refuses this together with [`vhost`](Self::vhost).
     pub fn fila_address(mut self, address: impl Into<String>) -> Self {
         self.fila_address = Some(address.into());
         self
@@ -113,6 +114,12 @@ impl JobsBuilder {
     /// # Errors
     /// Fails if a setting is invalid.
     pub fn build(mut self) -> Result<Jobs, JobError> {
+        if let Some(vhost) = self.vhost.as_ref().filter(|_| self.fila_address.is_some()) {
+            return Err(JobError::Invalid(format!(
+                "a Fila listener cannot select the virtual host {vhost:?}; remove fila_address, \
+                 or replace vhost with an API key that is bound to it"
+            )));
+        }
         let url = self.url.take().or_else(|| variable("TANDA_URL"));
         let mut url = Url::parse(url.as_deref().unwrap_or(URL_DEFAULT))?;
         if self.api_key.is_some() || self.tokens.is_some() {

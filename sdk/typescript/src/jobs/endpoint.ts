@@ -22,6 +22,12 @@ export class Endpoint {
     const url = options.url ?? (process.env.TANDA_URL || "http://127.0.0.1:15672");
     const [, scheme, user, password, hosts, path = ""] = URL_FORM.exec(url) ?? [];
     if (!scheme || !hosts) throw invalidUrl();
+    if (options.addresses && options.vhost !== undefined) {
+      throw new TypeError(
+        `a Fila listener cannot select the virtual host "${options.vhost}"; ` +
+          "remove addresses, or replace vhost with an API key that is bound to it",
+      );
+    }
     this.#options = options;
     this.#login = loginOf(options, user, password);
     this.#secure = scheme.toLowerCase() === "https";

@@ -32,7 +32,7 @@ class Jobs(Registry):
             The default is `TANDA_URL`, or else `http://127.0.0.1:15672`.
         api_key: The secret of an API key. The default is the URL's login, or else `TANDA_API_KEY`.
         token: Returns an access token (a JWT); see `tanda.Options`.
-        vhost: The virtual host. With `addresses`, it must be that of the API key.
+        vhost: The virtual host. It is refused with `addresses`, where the API key decides.
         addresses: The Fila listeners, for a broker or a proxy that refuses HTTP upgrades.
         tls: The CAs and the client certificate.
         middleware: Wraps each send and each run. The first is the outermost.

@@ -30,6 +30,11 @@ def client_arguments(
             "the URL must be http(s)://[USER:PASSWORD@]HOST:PORT[,HOST:PORT...][/PREFIX]; "
             "percent-encode the login"
         )
+    if addresses and vhost is not None:
+        raise InvalidArgumentError(
+            f"a Fila listener cannot select the virtual host {vhost!r}; remove addresses, or "
+            "replace vhost with an API key that is bound to it"
+        )
     username = password = None
     if api_key is None and token is None:
         if parsed.login and parsed.login[0]:
