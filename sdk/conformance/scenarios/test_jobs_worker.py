@@ -75,7 +75,6 @@ def test_the_queues_attempts_stay_the_ceiling(jobs, broker, name):
     jobs.define("eager", name, attempts=5)
     jobs.send("eager")
     has(jobs.start("eager").run(error="no"), attempt=1, is_last=True)
-    jobs.driver.logged("eager", "max-attempts")
     broker.wait_for(f"{name}.dlq", depth=1)
 
 

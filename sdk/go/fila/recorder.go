@@ -63,7 +63,7 @@ func NewRecorder(payload []byte) *Recorder {
 // uses the result even if ctx has ended.
 func (r *Recorder) Run(ctx context.Context, handler Handler) (Settlement, error) {
 	err := handler(ctx, r.Delivery)
-	report(context.WithoutCancel(ctx), r.Delivery, err) // A settled delivery refuses this.
+	report(context.WithoutCancel(ctx), route{}, r.Delivery, err) // A settled delivery refuses this.
 	return r.Settlement(), err
 }
 

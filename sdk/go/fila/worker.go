@@ -63,6 +63,9 @@ type Worker struct {
 	log           *slog.Logger
 }
 
+// retryPrefix tells the broker that the worker limits the attempts.
+const retryPrefix = "tanda:retry:"
+
 type route = link.Route[*Delivery]
 
 // StartWorker returns once the worker has subscribed. ctx limits only this call, and opts may be nil.
@@ -142,7 +145,7 @@ func (w *Worker) process(ctx context.Context, r route, d *Delivery) {
 			if cancelled && r.OnTimeout != nil {
 				err = r.OnTimeout(d, err)
 			}
-			w.settle(ctx, r.Pool, d, func(ctx context.Context, d *Delivery) error { return report(ctx, d, err) })
+			w.settle(ctx, r.Pool, d, func(ctx context.Context, d *Delivery) error { return report(ctx, r, d, err) })
 		}
 	})
 }
@@ -173,7 +176,7 @@ func (w *Worker) run(ctx context.Context, r route, d *Delivery, finish func(canc
 		link.LogCancellation(w.log, cause, logAttrs(r, d)...)
 		end(cause)
 		var overdue <-chan time.Time
-		if limited {
+		if limited && !r.IsUnique {
 			overdue = time.After(time.Until(deadline))
 		}
 		select {
@@ -242,8 +245,12 @@ func (w *Worker) settle(
 }
 
 // report settles d by its handler's result.
-func report(ctx context.Context, d *Delivery, result error) error {
-	switch s := SettlementOf(result); {
+func report(ctx context.Context, r route, d *Delivery, result error) error {
+	s := SettlementOf(result)
+	if r.HasOwnLimit && (s.Kind == Nacked || s.Kind == Retried) {
+		s.Reason = retryPrefix + s.Reason
+	}
+	switch {
 	case s.Kind == Acked:
 		return d.Ack(ctx)
 	case s.Kind == Rejected:

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/manage"
 )
 
 // maxDrainedChildren limits the runs of one Drain, beyond the jobs that were waiting at the call.
@@ -84,7 +85,7 @@ func (f *Fake) run(ctx context.Context, worker *Worker, m fila.Message) error {
 	route, ok := worker.queues[m.Queue][name]
 	if !ok {
 		return noHandler(name)
-	} else if err := route.run(ctx, delivery(m), 0); err != nil {
+	} else if err := route.run(ctx, delivery(m), manage.JobSettings{}); err != nil {
 		return fmt.Errorf("running the job %q: %w", name, err)
 	}
 	ended = Completed

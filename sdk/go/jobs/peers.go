@@ -48,9 +48,9 @@ func (p *peers) route(receiver *router, d *fila.Delivery) link.Route[*fila.Deliv
 		defer p.mu.RUnlock()
 		for _, other := range p.byQueue[receiver.queue] {
 			if other.has(name) && !other.pool.IsStopping() {
-				return other.route(name)
+				return other.route(d)
 			}
 		}
 	}
-	return receiver.route(name)
+	return receiver.route(d)
 }

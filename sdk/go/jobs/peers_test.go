@@ -14,7 +14,7 @@ func TestAJobGoesToARunningWorkerOfItsQueueThatHasItsHandler(t *testing.T) {
 	var all peers
 	var log strings.Builder
 	join := func(queue string, timeout time.Duration, names ...string) *router {
-		r := &router{queue: queue, routes: map[string]route{}, timeout: timeout}
+		r := &router{queue: queue, routes: map[string]route{}, timeout: timeout, queues: &queues{}}
 		r.pool, r.log = link.NewHandlerPool(t.Context(), 1), slog.New(slog.NewTextHandler(&log, nil))
 		for _, name := range names {
 			r.routes[name] = route{policy: &policy{name: name}}

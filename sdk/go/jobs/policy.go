@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/manage"
 )
 
 // Option configures a definition.
@@ -16,7 +17,8 @@ type Option func(*policy)
 // Queue selects the job's queue. The default is "jobs".
 func Queue(name string) Option { return func(p *policy) { p.queue = name } }
 
-// Attempts limits the runs of a job. The queue's max-attempts is the default and the ceiling.
+// Attempts limits the runs of a job. It overrides a queue's default max-attempts, but not an
+// operator's lower limit. 0 leaves the limit to the queue.
 func Attempts(limit int) Option { return func(p *policy) { p.attempts = limit } }
 
 // Backoff replaces the queue's delay before a retry. The delay doubles from initial up to limit,
@@ -57,6 +59,16 @@ func (p *policy) check() error {
 			p.backoffInitial, p.backoffLimit)
 	}
 	return nil
+}
+
+// overrides reports whether the attempts exceed a default max-attempts, and so replace it.
+func (p *policy) overrides(queue manage.JobSettings) bool {
+	return queue.HasDefaultAttempts && queue.MaxAttempts > 0 && p.attempts > int(queue.MaxAttempts)
+}
+
+func (p *policy) isLast(attempt int, queue manage.JobSettings) bool {
+	return p.attempts > 0 && attempt >= p.attempts ||
+		queue.MaxAttempts > 0 && attempt >= int(queue.MaxAttempts) && !p.overrides(queue)
 }
 
 // apply converts a handler's result to the one that the Fila worker settles by.

@@ -3,13 +3,17 @@ package jobs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"tanda.invalid/tanda/fila"
 	"tanda.invalid/tanda/internal/link"
+	"tanda.invalid/tanda/manage"
 )
 
 // Job is one run of a job, with its arguments.
@@ -31,6 +35,8 @@ type Run struct {
 	_ struct{}
 }
 
+var errOverlap = errors.New("an earlier run of the unique job has not returned")
+
 type route struct {
 	*policy
 	handle RunFunc // Includes the middleware.
@@ -38,12 +44,14 @@ type route struct {
 
 // router passes the deliveries of one queue to the handlers of one worker.
 type router struct {
-	queue       string
-	routes      map[string]route // By current and former name.
-	pool        *link.HandlerPool
-	timeout     time.Duration
-	maxAttempts int // The queue's limit, or 0. It is set before the pool runs a handler.
-	log         *slog.Logger
+	queue   string
+	routes  map[string]route // By current and former name.
+	pool    *link.HandlerPool
+	timeout time.Duration
+	queues  *queues
+	initial atomic.Value // The manage.JobSettings at the start, in case the cache drops them.
+	running sync.Map     // Has the key of each unique job whose handler has not returned.
+	log     *slog.Logger
 }
 
 func (r *router) has(name string) bool {
@@ -51,11 +59,24 @@ func (r *router) has(name string) bool {
 	return ok
 }
 
-func (r *router) route(name string) link.Route[*fila.Delivery] {
+// settings returns the queue's latest known settings.
+func (r *router) settings() manage.JobSettings {
+	if settings, ok := r.queues.cached(r.queue); ok {
+		return settings
+	}
+	settings, _ := r.initial.Load().(manage.JobSettings)
+	return settings
+}
+
+func (r *router) route(d *fila.Delivery) link.Route[*fila.Delivery] {
+	name := d.Headers[NameHeader]
 	chosen := link.Route[*fila.Delivery]{Pool: r.pool, Handler: r.handle, Timeout: r.timeout, Job: name}
 	if route, ok := r.routes[name]; ok {
 		chosen.Job, chosen.OnTimeout = route.name, route.onTimeout
 		chosen.Timeout = cmp.Or(route.timeout, r.timeout)
+		settings := r.settings()
+		_, chosen.IsUnique = d.Headers[settings.UniqueHeader]
+		chosen.HasOwnLimit = route.overrides(settings)
 	}
 	return chosen
 }
@@ -74,13 +95,21 @@ func (r *router) handle(ctx context.Context, d *fila.Delivery) (result error) {
 			"the job %q has used its %d attempts; the last one may have crashed or timed out",
 			route.name, route.attempts))
 	}
+	settings := r.settings()
+	if key, ok := d.Headers[settings.UniqueHeader]; ok {
+		// After a lost lease, the broker can deliver the key's next job while a handler still runs.
+		if _, isRunning := r.running.LoadOrStore(key, nil); isRunning {
+			return fila.Postpone(time.Second, errOverlap)
+		}
+		defer r.running.Delete(key)
+	}
 	defer func() {
 		if value := recover(); value != nil {
 			result = link.Recovered(value)
 		}
 		result = route.apply(result, attempt)
 	}()
-	return route.run(ctx, d, r.maxAttempts)
+	return route.run(ctx, d, settings)
 }
 
 // onTimeout applies the definition's attempts and backoff, although the handler has not returned.
@@ -88,10 +117,9 @@ func (r route) onTimeout(d *fila.Delivery, timeout error) error {
 	return r.apply(timeout, int(d.Attempt))
 }
 
-func (r route) run(ctx context.Context, d *fila.Delivery, maxAttempts int) error {
+func (r route) run(ctx context.Context, d *fila.Delivery, queue manage.JobSettings) error {
 	run := &Run{Name: r.name, Tenant: d.FairnessKey, Attempt: int(d.Attempt), Delivery: d}
-	run.IsLast = r.attempts > 0 && run.Attempt >= r.attempts ||
-		maxAttempts > 0 && run.Attempt >= maxAttempts
+	run.IsLast = r.isLast(run.Attempt, queue)
 	return r.handle(context.WithValue(ctx, runKey{}, run), run)
 }
 

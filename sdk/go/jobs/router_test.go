@@ -38,7 +38,7 @@ func TestSettlementFollowsTheDefinition(t *testing.T) {
 		d.Handle(worker, func(context.Context, *Job[*note]) error { return test.handler() })
 		recorder := fila.NewRecorder([]byte(test.payload))
 		recorder.Delivery.Headers[NameHeader], recorder.Delivery.Attempt = "a", test.attempt
-		got, _ := recorder.Run(t.Context(), (&router{routes: worker.queues["jobs"]}).handle)
+		got, _ := recorder.Run(t.Context(), (&router{routes: worker.queues["jobs"], queues: &queues{}}).handle)
 		if got.Kind != test.kind || got.Delay > test.delay || got.Delay < test.delay/2 {
 			t.Errorf("%s: %+v", name, got)
 		}

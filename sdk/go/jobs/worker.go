@@ -62,7 +62,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	b := w.client.broker
 	for queue, routes := range w.queues {
 		pool := link.NewHandlerPool(ctx, w.opts.Concurrency)
-		r := &router{queue: queue, routes: routes, pool: pool, timeout: w.opts.Timeout, log: b.log}
+		r := &router{queue: queue, routes: routes, pool: pool, timeout: w.opts.Timeout, queues: b.queues, log: b.log}
 		// Joining first keeps a worker that subscribes sooner from postponing this one's jobs.
 		b.peers.join(r)
 		defer b.peers.leave(r)
@@ -116,19 +116,10 @@ func (w *Worker) subscribe(ctx context.Context, r *router) (*fila.Worker, error)
 		return nil, err
 	}
 	settings, err := b.queues.read(ctx, queue)
-	if isRefusedLogin(err) { // The subscription decides whether this login may consume.
-		b.log.Warn("cannot read max-attempts, so IsLast ignores it", "queue", queue, "error", err)
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
-	r.maxAttempts = int(settings.MaxAttempts)
-	for name, route := range r.routes {
-		if name == route.name && r.maxAttempts > 0 && route.attempts > r.maxAttempts {
-			b.log.Warn("the queue's max-attempts is below a job's attempts; raise it",
-				"queue", queue, "max-attempts", r.maxAttempts,
-				"job", name, "attempts", route.attempts)
-		}
-	}
+	r.initial.Store(settings)
 	opts := fila.WorkOptions{Timeout: r.timeout, Throttles: w.throttles}
 	route := func(d *fila.Delivery) link.Route[*fila.Delivery] { return b.peers.route(r, d) }
 	return startRoutingWorker(client.Consumer(), ctx, queue, opts, r.pool, route)

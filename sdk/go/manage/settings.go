@@ -23,11 +23,13 @@ type Settings map[string]any
 // JobSettings says what a queue does with the options of a job. A name is empty if there is none.
 type JobSettings struct {
 	// MaxAttempts is 0 if the attempts are unlimited.
-	MaxAttempts    uint32 `json:"max_attempts"`
-	PriorityHeader string `json:"priority_header"`
-	TTLHeader      string `json:"ttl_header"`
-	CostHeader     string `json:"cost_header"`
-	BatchHeader    string `json:"batch_header"`
+	MaxAttempts uint32 `json:"max_attempts"`
+	// HasDefaultAttempts means that a job's own limit overrides MaxAttempts.
+	HasDefaultAttempts bool   `json:"has_default_attempts"`
+	PriorityHeader     string `json:"priority_header"`
+	TTLHeader          string `json:"ttl_header"`
+	CostHeader         string `json:"cost_header"`
+	BatchHeader        string `json:"batch_header"`
 	// UniqueHeader is the header that is the ordering key, if the queue also has debounce.
 	UniqueHeader string `json:"unique_header"`
 	// HasIdempotencyKeys means that a message's idempotency key identifies its duplicates.

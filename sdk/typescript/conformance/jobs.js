@@ -80,8 +80,8 @@ const commands = (driver) => ({
     cancelled: await jobs.cancel(handle, { force, forgetKey }),
   }),
   list: async ({ jobs }, job, { state }) => ({ jobs: await jobs.list(job, state) }),
-  start: (opened, _, { worker, names, concurrency, timeoutMs, throttles }) => {
-    const run = handler(driver, opened, worker);
+  start: (opened, _, { worker, names, concurrency, timeoutMs, throttles, ignoreCancel }) => {
+    const run = handler(driver, opened, worker, ignoreCancel);
     const handlers = names.map((name) => opened.definitions.get(name).handle(run));
     const started = opened.jobs.start(handlers, {
       concurrency,
@@ -97,10 +97,10 @@ const commands = (driver) => ({
 });
 
 const handler =
-  (driver, { jobs, definitions }, worker) =>
+  (driver, { jobs, definitions }, worker, ignoreCancel) =>
   async (args, { name, tenant, attempt, isLastAttempt, context, signal }) => {
     const { error, permanent, child } = await new Promise((resolve) => {
-      signal.addEventListener("abort", () => resolve({}));
+      if (!ignoreCancel) signal.addEventListener("abort", () => resolve({}));
       const fields = { name, args: fromNative(args), tenant, attempt, is_last: isLastAttempt };
       const run = driver.register(resolve);
       driver.emit({ event: "run", worker, run, ...fields, middleware: context.seen });

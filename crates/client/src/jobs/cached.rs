@@ -67,6 +67,11 @@ impl<T: Clone + Send + 'static> Cached<T> {
         }
     }
 
+    /// Returns the result of the last load, if that has succeeded.
+    pub(super) fn peek(&self) -> Option<T> {
+        self.result_if(|_| true)?.ok()
+    }
+
     /// Waits for a running load, and removes the value.
     pub(super) async fn take(&self) -> Option<T> {
         let _loading = self.loading.lock().await;
@@ -105,7 +110,7 @@ impl<T: Clone + Send + 'static> Cached<T> {
     ) -> JoinHandle<Result<T, JobError>> {
         let started_at = Instant::now();
         let last = Arc::clone(&self.last);
-        let load = load(self.result_if(|_| true).and_then(Result::ok));
+        let load = load(self.peek());
         tokio::spawn(async move {
             let result = load.await;
             *lock(&last) = Some(Load {

@@ -73,10 +73,10 @@ impl<A> Definition<A> {
         self
     }
 
-    /// Limits the number of runs, including the first; 0 counts as 1. The queue's `max-attempts`
-    /// is the default and the ceiling.
+    /// Limits the number of runs, including the first. It overrides a queue's default
+    /// `max-attempts`, but not an operator's lower limit. A worker refuses 0.
     pub const fn attempts(mut self, attempts: u32) -> Self {
-        self.spec.attempts = Some(if attempts == 0 { 1 } else { attempts });
+        self.spec.attempts = Some(attempts);
         self
     }
 

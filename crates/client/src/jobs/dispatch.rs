@@ -11,6 +11,8 @@ use super::arguments::decode;
 use super::definition::Spec;
 use super::job::CURRENT;
 use super::message::NAME_HEADER;
+use super::running_keys::RunningKeys;
+use super::settings::Settings;
 use super::{Definition, Job, JobRun, Jobs, NextRun};
 use crate::message::whole_ms;
 use crate::policy::{exponential_ms, random};
@@ -20,6 +22,7 @@ use crate::{Delivery, HandlerError, PermanentError};
 /// During a deployment, a newer worker should get a job whose name this one does not know.
 const UNKNOWN_DELAY_MS_MIN: u64 = 8_000;
 const UNKNOWN_JITTER_MS: u64 = 4_000;
+const OVERLAP_DELAY: Duration = Duration::from_secs(1);
 
 type Running = BoxFuture<'static, Result<(), HandlerError>>;
 /// Decodes the arguments, and starts the application's handler.
@@ -60,7 +63,9 @@ pub(super) struct Dispatcher {
     pub(super) jobs: Jobs,
     /// By their current and former names.
     pub(super) handlers: BTreeMap<&'static str, Arc<Handler>>,
-    pub(super) max_attempts: Option<u32>,
+    /// Returns the latest known settings of the queue.
+    pub(super) settings: Arc<dyn Fn() -> Arc<Settings> + Send + Sync>,
+    pub(super) running: RunningKeys,
 }
 
 impl Dispatcher {
@@ -74,7 +79,16 @@ impl Dispatcher {
             let problem = format!("the job {name:?} has used all of its {attempts} attempts");
             return Err(PermanentError::new(problem).into());
         }
-        let mut limits = attempts.into_iter().chain(self.max_attempts);
+        let settings = (self.settings)();
+        let unique_header = settings.0.unique_header.as_ref();
+        let key = unique_header.and_then(|it| delivery.header(it));
+        let running = key.map(|it| self.running.begin(it));
+        if matches!(running, Some(None)) {
+            let reason = "an earlier run of the unique job has not returned";
+            return Ok(Box::pin(delivery.postpone(OVERLAP_DELAY, reason)).await?);
+        }
+        let queue_limit = (settings.0.max_attempts).filter(|_| !settings.yields_to(attempts));
+        let mut limits = attempts.into_iter().chain(queue_limit);
         let job = JobRun {
             name,
             is_last_attempt: limits.any(|limit| attempt >= limit),
@@ -82,7 +96,7 @@ impl Dispatcher {
             jobs: self.jobs.clone(),
         };
         CURRENT
-            .scope(delivery, NextRun::new(&job, handler).run())
+            .scope(Arc::clone(&delivery), NextRun::new(&job, handler).run())
             .await
     }
 
@@ -99,6 +113,7 @@ impl Dispatcher {
         let is_exhausted = spec.attempts.is_some_and(|limit| attempt >= limit);
         Retry {
             is_exhausted,
+            has_own_limit: (self.settings)().yields_to(spec.attempts),
             delay,
         }
     }

@@ -55,8 +55,7 @@ impl JobRun {
         self.delivery.attempt()
     }
 
-    /// Whether a failure is final, by the definition's attempts or by the `max-attempts` that the
-    /// queue had when the worker started.
+    /// Whether a failure is final, by the definition's attempts or the queue's `max-attempts`.
     #[must_use]
     pub const fn is_last_attempt(&self) -> bool {
         self.is_last_attempt

@@ -46,6 +46,7 @@ mod peers;
 mod polling;
 mod queue_worker;
 mod queues;
+mod running_keys;
 mod schedule;
 mod schedule_list;
 mod settings;

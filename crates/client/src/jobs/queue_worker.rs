@@ -81,9 +81,6 @@ impl<'a> QueueWorker<'a> {
             () = self.shutdown.begun() => return Ok(()),
             connected = connect => connected?,
         };
-        if let Some(ceiling) = settings.0.max_attempts {
-            self.warn_of_attempts(ceiling);
-        }
         let mut worker = client
             .consumer()
             .worker(self.name)
@@ -93,8 +90,10 @@ impl<'a> QueueWorker<'a> {
         }
         let worker = worker.shutdown_timeout(options.shutdown_timeout);
         let worker = (options.configure)(self.name, worker);
+        let queue = Arc::clone(&self.queue);
+        let latest = move || (queue.known_settings()).unwrap_or_else(|| Arc::clone(&settings));
         let dispatcher = Arc::new(Dispatcher {
-            max_attempts: settings.0.max_attempts,
+            settings: Arc::new(latest),
             ..self.dispatcher.clone()
         });
         let rules = Arc::clone(&dispatcher);
@@ -110,24 +109,6 @@ impl<'a> QueueWorker<'a> {
         };
         let shutdown = self.shutdown.clone();
         Ok(worker.run_with_hooks(shutdown, handler, hooks).await?)
-    }
-
-    fn warn_of_attempts(&self, ceiling: u32) {
-        let queue = self.name;
-        for spec in self.worker.handlers.iter().map(|it| &it.spec) {
-            if let Some(attempts) = spec
-                .attempts
-                .filter(|it| spec.queue == queue && *it > ceiling)
-            {
-                let detail = format!(
-                    "the job {:?} has {attempts} attempts, but max-attempts of the queue \
-                     {queue:?} is {ceiling}; raise that setting",
-                    spec.name
-                );
-                self.log()
-                    .write("the queue limits a job's attempts", detail);
-            }
-        }
     }
 
     fn log(&self) -> &Log {

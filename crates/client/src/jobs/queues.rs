@@ -94,6 +94,13 @@ impl Queue {
         self.cached_settings(|_| true).await
     }
 
+    /// Returns the cached settings at once, and refreshes old ones in the background.
+    pub(super) fn known_settings(self: &Arc<Self>) -> Option<Arc<Settings>> {
+        let read = |old| Arc::clone(self).read(old);
+        self.settings.refresh(SETTINGS_AGE_MAX, read);
+        self.settings.peek()
+    }
+
     /// Reads the settings from the broker, which also shows that the queue exists.
     pub(super) async fn current_settings(self: &Arc<Self>) -> Result<Arc<Settings>, JobError> {
         self.settings.reload(|old| Arc::clone(self).read(old)).await

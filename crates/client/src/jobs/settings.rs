@@ -19,6 +19,12 @@ const UNIQUE_SETTINGS: &str = "the settings `ordering-key: [\"header:tanda-uniqu
 pub(super) struct Settings(pub(super) JobSettings);
 
 impl Settings {
+    /// Whether a definition's attempts exceed a default `max-attempts`, and so replace it.
+    pub(super) fn yields_to(&self, attempts: Option<u32>) -> bool {
+        let mut limits = attempts.into_iter().zip(self.0.max_attempts);
+        self.0.has_default_attempts && limits.any(|(own, default)| own > default)
+    }
+
     /// The settings of a new queue. Its retries last about a day.
     pub(super) fn of_new_queue(is_unique: bool) -> Value {
         let mut settings = json!({

@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 
 use super::dispatch::{Dispatcher, Handler};
 use super::queue_worker::QueueWorker;
+use super::running_keys::RunningKeys;
 use super::{Definition, Job, JobError, Jobs};
 use crate::worker::{SHUTDOWN_TIMEOUT, Signals};
 use crate::{HandlerError, Shutdown, Worker};
@@ -146,10 +147,17 @@ impl JobWorker {
                     handler.spec.name
                 )));
             }
+            if handler.spec.attempts == Some(0) {
+                return Err(JobError::Invalid(format!(
+                    "the job {:?} has 0 attempts; set at least 1, or none",
+                    handler.spec.name
+                )));
+            }
             let dispatcher = dispatchers.entry(queue).or_insert_with(|| Dispatcher {
                 jobs: self.jobs.clone(),
                 handlers: BTreeMap::new(),
-                max_attempts: None,
+                settings: Arc::new(Arc::default),
+                running: RunningKeys::default(),
             });
             for name in handler.spec.names() {
                 if dispatcher

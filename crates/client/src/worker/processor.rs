@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use tanda_wire::fila::{ErrorCode, REQUEUE_ERROR};
+use tanda_wire::fila::{ErrorCode, REQUEUE_ERROR, RETRY_PREFIX};
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit, watch};
 use tokio::task::yield_now;
@@ -46,6 +46,8 @@ pub(crate) type TimeoutRule = Box<dyn Fn(&Delivery) -> Option<Duration> + Send +
 #[derive(Default)]
 pub(crate) struct Retry {
     pub(crate) is_exhausted: bool,
+    /// The job's attempts replace the queue's default `max-attempts`.
+    pub(crate) has_own_limit: bool,
     pub(crate) delay: Option<Duration>,
 }
 
@@ -208,8 +210,11 @@ async fn settle(
     match outcome {
         Outcome::Done => delivery.ack().await,
         Outcome::Failed(mut error) => {
-            error.truncate(error.floor_char_boundary(u16::MAX.into()));
             let retry = retry.map(|rule| rule(delivery)).unwrap_or_default();
+            if retry.has_own_limit && !retry.is_exhausted {
+                error.insert_str(0, RETRY_PREFIX);
+            }
+            error.truncate(error.floor_char_boundary(u16::MAX.into()));
             match retry.delay {
                 _ if retry.is_exhausted => delivery.reject(&error).await,
                 Some(delay) => delivery.retry_after(delay, &error).await,

@@ -26,6 +26,10 @@ type Route[Delivery any] struct {
 	// Timeout is 0 for no limit. OnTimeout converts its error to the handler's result, and may be nil.
 	Timeout   time.Duration
 	OnTimeout func(d Delivery, timeout error) error
+	// IsUnique keeps the lease of a handler that has timed out, until that handler returns.
+	IsUnique bool
+	// HasOwnLimit exempts a failure from the queue's default max-attempts.
+	HasOwnLimit bool
 	// Job is the name for the log, or empty.
 	Job string
 }

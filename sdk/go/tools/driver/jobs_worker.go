@@ -63,6 +63,9 @@ func jobHandler[Args interface{ object() object }](a object) func(context.Contex
 			"args": job.Args.object(), "tenant": job.Tenant, "attempt": job.Attempt, "is_last": job.IsLast,
 			"middleware": ctx.Value(lettersKey{}),
 		})
+		if a.bool("ignore_cancel") {
+			ctx = context.WithoutCancel(ctx)
+		}
 		select {
 		case finish := <-finished:
 			return finishJob(ctx, jobsOf(a), finish)

@@ -4,7 +4,7 @@ import asyncio
 import ssl
 from base64 import b64encode
 from concurrent import futures
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from typing import Any
 
@@ -48,6 +48,7 @@ class _Handle:
         self._context = context
         self.declared: dict[str, dict[str, Any]] = {}
         self.typed: set[str] = set()
+        self.ignoring_cancel: set[str] = set()
         self.jobs: Any = (tanda.Jobs if context.blocking else tanda.AsyncJobs)(**options)
         self.definitions: dict[str, Any] = {}
 
@@ -55,7 +56,7 @@ class _Handle:
         def run_blocking(job: Any, args: dict[str, Any]) -> None:
             run = _Run(self._context, worker, job, args)
             while futures.wait([run], timeout=0.01).not_done:
-                if job.delivery.cancelled.is_set():
+                if job.delivery.cancelled.is_set() and worker not in self.ignoring_cancel:
                     return
             if child := run.result().get("child"):
                 self.child(**child)
@@ -63,7 +64,11 @@ class _Handle:
 
         async def run_async(job: Any, args: dict[str, Any]) -> None:
             run = _Run(self._context, worker, job, args)
-            if child := (await asyncio.wrap_future(run)).get("child"):
+            outcome = asyncio.wrap_future(run)
+            while worker in self.ignoring_cancel and not outcome.done():
+                with suppress(asyncio.CancelledError):
+                    await asyncio.wait([outcome])
+            if child := (await outcome).get("child"):
                 await self.child(**child)
             run.end()
 
@@ -213,6 +218,7 @@ async def start(
     concurrency: int,
     timeout_ms: int | None = None,
     throttles: Any = None,
+    ignore_cancel: bool = False,
 ) -> None:
     async def report() -> None:
         try:
@@ -220,6 +226,8 @@ async def start(
         except tanda.TandaError as error:
             emit({"event": "failed", "worker": worker, "message": str(error)})
 
+    if ignore_cancel:
+        jobs.ignoring_cancel.add(worker)
     # A handler must know its worker's name, so each worker has its own definitions.
     registry = type(jobs.jobs)()
     only = [jobs.define(registry, it, worker) for it in names]

@@ -18,6 +18,8 @@ export interface Processor {
   handle(delivery: Delivery, source: { readonly signal: AbortSignal }): unknown;
   /** Returns the delivery's own time limit, which overrides the worker's. */
   timeoutMs?(delivery: Delivery): number | undefined;
+  /** Whether a handler that has timed out keeps the lease until it returns. */
+  isUnique?(delivery: Delivery): boolean;
   /** Settles a delivery for which `handle` has thrown or exceeded its time limit. */
   settleFailure(delivery: Delivery, error: unknown): Promise<void>;
 }

@@ -39,10 +39,10 @@ export class Job {
   #ignoreClose = noop;
   #clearTimeLimit = noop;
   #handlerStarted = false;
-  /** False once the handler has returned, or a requeue must not wait for it any longer. */
+  /** False once the handler has returned, or the settlement must not wait for it any longer. */
   #handlerAwaited = true;
-  /** Whether a shutdown has cancelled the handler, and its message is still to be requeued. */
-  #requeueDue = false;
+  /** The settlement that waits for a cancelled handler. */
+  #due: Settle | undefined;
   /** Whether a settlement is impossible, or could apply to the next consumer's delivery. */
   #abandoned = false;
   #settling = false;
@@ -170,19 +170,18 @@ export class Job {
     const delivery = this.#delivery;
     const event = this.#cancellation.aborted ? "the handler was cancelled" : "the handler failed";
     report(event, error, delivery);
-    if (delivery.cancelCause !== "shutdown") {
-      this.#finish(() => processor.settleFailure(delivery, error));
-    } else if (this.#handlerStarted && this.#handlerAwaited) {
-      // An earlier requeue would let the job run twice at once.
-      this.#requeueDue = true;
-    } else {
-      this.#finish(() => delivery.requeue());
-    }
+    const settle =
+      delivery.cancelCause === "shutdown"
+        ? () => delivery.requeue()
+        : () => processor.settleFailure(delivery, error);
+    // An earlier settlement would let the job run twice at once.
+    if (this.#handlerStarted && this.#handlerAwaited) this.#due = settle;
+    else this.#finish(settle);
   }
 
   #stopAwaitingHandler(): void {
     this.#handlerAwaited = false;
-    if (this.#requeueDue && !this.#settling) this.#finish(() => this.#delivery.requeue());
+    if (this.#due && !this.#settling) this.#finish(this.#due);
   }
 
   #finish(settle: Settle): void {
@@ -225,7 +224,7 @@ export class Job {
     setTimeout(() => {
       const problem = `the handler exceeded its time limit of ${timeoutMs} ms`;
       this.cancel("timeout", new TandaError(problem));
-      this.#stopAwaitingHandler();
+      if (!this.#context.processor.isUnique?.(this.#delivery)) this.#stopAwaitingHandler();
     }, 0);
   }
 

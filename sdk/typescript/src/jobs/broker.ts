@@ -198,7 +198,7 @@ export class Broker implements Backend {
     const { queue } = dispatcher;
     const { consumer } = await abortable(this.client(), options.signal);
     await abortable(this.#queues.read(queue), options.signal);
-    dispatcher.useCeiling(() => this.#queues.peek(queue)?.max_attempts);
+    dispatcher.useSettings(() => this.#queues.peek(queue));
     return consumer.process(queue, dispatcher, options, route);
   }
 }

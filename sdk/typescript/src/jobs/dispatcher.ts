@@ -1,4 +1,5 @@
 import { backoff } from "../core/async.js";
+import { errorText } from "../core/error-text.js";
 import type { Log } from "../core/log.js";
 import type { Delivery } from "../fila/delivery.js";
 import { isPermanent, PermanentError } from "../fila/failure.js";
@@ -8,8 +9,12 @@ import { currentTenant } from "./definition.js";
 import { pathText } from "./encoding.js";
 import type { Job, JobHandler, Middleware } from "./model.js";
 import { impreciseIntegers } from "./precision.js";
+import type { JobSettings } from "./queues.js";
 
 const UNKNOWN_DELAY_MS = 10_000;
+const OVERLAP_DELAY_MS = 1000;
+/** Tells the broker that the worker limits the attempts. */
+const RETRY_PREFIX = "tanda:retry:";
 /** Payloads can have any number of different argument names. */
 const IMPRECISE_ARGUMENTS_MAX = 100;
 
@@ -23,7 +28,9 @@ export class Dispatcher implements Processor {
   readonly #middleware: Middleware[];
   readonly #log: Log;
   readonly #impreciseArguments = new Set<string>();
-  #ceiling: () => number | null | undefined = () => undefined;
+  /** The keys of the unique jobs whose handlers have not returned. */
+  readonly #runningKeys = new Set<string>();
+  #settings: () => JobSettings | undefined = () => undefined;
 
   /** Returns one dispatcher for each queue of `handlers`. */
   static byQueue(
@@ -64,17 +71,9 @@ export class Dispatcher implements Processor {
     return names.length === other.#handlers.size && names.every((it) => other.has(it));
   }
 
-  /** `ceiling` returns the queue's current `max-attempts`. */
-  useCeiling(ceiling: () => number | null | undefined): void {
-    this.#ceiling = ceiling;
-    const max = ceiling() ?? Infinity;
-    for (const { definition } of new Set(this.#handlers.values())) {
-      const { attempts = 0 } = definition.options;
-      if (attempts <= max) continue;
-      const problem = `the job "${definition.name}" has ${attempts} attempts`;
-      const advice = `raise max-attempts of the queue "${this.queue}", which is ${max}`;
-      this.#log.write("the queue limits a job's attempts", `${problem}; ${advice}`);
-    }
+  /** `settings` returns the queue's latest known settings. */
+  useSettings(settings: () => JobSettings | undefined): void {
+    this.#settings = settings;
   }
 
   handle(delivery: Delivery, source: SignalSource): unknown {
@@ -86,9 +85,16 @@ export class Dispatcher implements Processor {
       throw new PermanentError(`the job "${name}" has used all its attempts (${attempts})`);
     }
     this.#warnOfLostPrecision(name, delivery.payload);
-    const limit = Math.min(attempts, this.#ceiling() ?? Infinity);
+    const queueLimit = this.#settings()?.max_attempts ?? Infinity;
+    const limit = this.#overridesQueue(attempts) ? attempts : Math.min(attempts, queueLimit);
     const job = new Run(name, delivery, limit, source);
-    return currentTenant.run(job.tenant, () => this.#run(handler, job, 0));
+    const run = () => currentTenant.run(job.tenant, () => this.#run(handler, job, 0));
+    const key = this.#uniqueKey(delivery);
+    return key === undefined ? run() : this.#runAlone(key, delivery, run);
+  }
+
+  isUnique(delivery: Delivery): boolean {
+    return this.#uniqueKey(delivery) !== undefined;
   }
 
   timeoutMs(delivery: Delivery): number | undefined {
@@ -99,10 +105,36 @@ export class Dispatcher implements Processor {
     const options = this.#handlers.get(delivery.headers[JOB_HEADER])?.definition.options;
     const { attempts = Infinity, backoff: delays } = options ?? {};
     if (isPermanent(error) || delivery.attempt >= attempts) return delivery.reject(error);
-    if (!delays) return delivery.nack(error);
+    const reason = this.#overridesQueue(attempts) ? RETRY_PREFIX + errorText(error) : error;
+    if (!delays) return delivery.nack(reason);
     // With an initial delay of 0, an infinite power would give NaN.
     const delayMs = backoff(Math.min(delivery.attempt - 1, 64), delays.initialMs, delays.maxMs);
-    return delivery.nack(error, { retryAfterMs: delayMs * (1 - Math.random() / 2) });
+    return delivery.nack(reason, { retryAfterMs: delayMs * (1 - Math.random() / 2) });
+  }
+
+  /** Whether a definition's attempts exceed a default `max-attempts`, and so replace it. */
+  #overridesQueue(attempts: number): boolean {
+    const queue = attempts < Infinity ? this.#settings() : undefined;
+    return !!queue?.has_default_attempts && attempts > (queue.max_attempts ?? Infinity);
+  }
+
+  #uniqueKey({ headers }: Delivery): string | undefined {
+    const header = this.#settings()?.unique_header;
+    return header ? headers[header] : undefined;
+  }
+
+  /** After a lost lease, the broker can deliver the key's next job while a handler still runs. */
+  async #runAlone(key: string, delivery: Delivery, run: () => unknown): Promise<unknown> {
+    if (this.#runningKeys.has(key)) {
+      const reason = "an earlier run of the unique job has not returned";
+      return delivery.postpone(OVERLAP_DELAY_MS, reason);
+    }
+    this.#runningKeys.add(key);
+    try {
+      return await run();
+    } finally {
+      this.#runningKeys.delete(key);
+    }
   }
 
   #run(handler: JobHandler, job: Job, depth: number): unknown {

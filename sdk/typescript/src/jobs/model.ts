@@ -14,7 +14,7 @@ export interface JobOptions<Input, Args = Input> {
   queue?: string;
   /** Validates the arguments, as JSON has encoded them, before each send and each run. */
   schema?: StandardSchema<Input, Args>;
-  /** The job fails for good after this many runs. The queue's `max-attempts` also applies. */
+  /** The job fails for good after this many runs, or at an operator's lower `max-attempts`. */
   attempts?: number;
   /** The retry delay doubles, and jitter shortens it by up to half. Default: the queue's delay. */
   backoff?: { initialMs: number; maxMs: number };

@@ -53,6 +53,7 @@ type Feature = keyof typeof FEATURES;
 /** The response of the route `job-settings`. */
 export type JobSettings = Record<Exclude<Feature, "has_idempotency_keys">, string | null> & {
   max_attempts: number | null;
+  has_default_attempts?: boolean;
   has_idempotency_keys: boolean;
   lookup_needs_fairness_key: boolean;
   dead_letter_queue: string | null;

@@ -35,6 +35,15 @@ async fn a_wait_ends_with_its_time_or_with_the_job() {
 }
 
 #[tokio::test]
+async fn a_worker_refuses_limits_of_zero() {
+    let fake = Jobs::builder().fake();
+    for definition in [SPLIT.attempts(0), SPLIT.timeout(Duration::ZERO)] {
+        let worker = fake.jobs().worker().handle(definition, async |_| Ok(()));
+        assert!(matches!(worker.dispatchers(), Err(JobError::Invalid(_))));
+    }
+}
+
+#[tokio::test]
 async fn the_fake_sets_adopts_and_deletes_schedules() {
     let fake = Jobs::builder().fake();
     let jobs = fake.jobs();

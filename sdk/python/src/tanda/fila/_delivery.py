@@ -184,7 +184,8 @@ class AsyncDelivery(Envelope):
         if is_permanent(error) or self.attempt >= self._retries.attempts:
             await self.reject(describe(error))
         else:
-            await self.nack(describe(error), retry_after=self._retries.delay(self.attempt))
+            reason = self._retries.reason(describe(error))
+            await self.nack(reason, retry_after=self._retries.delay(self.attempt))
 
     async def _postpone(self, prefix: str, delay: Duration, reason: str) -> None:
         _check_text("reason", reason)

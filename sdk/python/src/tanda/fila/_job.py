@@ -68,13 +68,14 @@ class Job:
         self.source = source
         self._name = plan.name
         self._timeout = plan.timeout or context.timeout
+        self._is_unique = plan.unique_header is not None and plan.unique_header in delivery.headers
         delivery._retries = plan.retries
         delivery._lease.is_of_worker = delivery._lease.is_persistent = True
         self._context = context
         self._owner = owner
         self._loop = context.loop
         self._decided: asyncio.Future[None] = self._loop.create_future()
-        """Done once the handler has ended, or has exceeded its time limit."""
+        """Done once the handler has ended or, unless the job is unique, has timed out."""
         self.span: ProcessSpan | None = None
         self._error: BaseException | None = None
         self._ack: asyncio.Future[None] | None = None
@@ -201,7 +202,8 @@ class Job:
     def _on_timeout(self) -> None:
         if not self.handler.done():
             self.cancel("timeout")
-            resolve(self._decided, None)
+            if not self._is_unique:
+                resolve(self._decided, None)
             # An observer ends the process of a hung handler.
             if self._context.runner.can_hang and self._context.observer is None:
                 timer = self._loop.call_later(HUNG_AFTER, self._on_hung)

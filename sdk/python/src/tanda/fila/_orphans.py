@@ -27,7 +27,8 @@ class Orphans:
             fields = encode_nack(REJECT_PREFIX + error, 0)
         else:
             delay = run.retries.delay(run.attempt)
-            fields = encode_nack(error, None if delay is None else round(delay * 1000))
+            reason = run.retries.reason(error)
+            fields = encode_nack(reason, None if delay is None else round(delay * 1000))
         item = run.queue, wire.string(run.queue) + run.id.bytes + fields, True
         reply: asyncio.Future[None] = asyncio.Future()
         with suppress(LeaseLostError):

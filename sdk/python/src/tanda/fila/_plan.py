@@ -20,6 +20,8 @@ class Plan:
     retries: Retries = field(default_factory=Retries)
     timeout: float | None = None
     """The job's own time limit in seconds, which overrides the worker's."""
+    unique_header: str | None = None
+    """A job with this header keeps its lease after a timeout, until its handler returns."""
     worker: AsyncWorker | None = None
     """Another worker of the client, whose handler, concurrency, time limit and stop then apply."""
 

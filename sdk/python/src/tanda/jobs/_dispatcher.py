@@ -2,7 +2,9 @@
 
 import inspect
 import random
-from collections.abc import Awaitable, Iterable, Sequence
+from collections.abc import Awaitable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from math import inf
 
@@ -17,6 +19,7 @@ from ._queues import QueueSettings
 from ._spec import Spec
 
 _UNKNOWN_DELAY = 8, 12
+_OVERLAP = 1, "an earlier run of the unique job has not returned"
 
 
 class Dispatcher:
@@ -30,26 +33,27 @@ class Dispatcher:
         }
         self._middleware = middleware
         self._ceiling = inf
+        self._unique_header: str | None = None
+        self._running: dict[str, Delivery | AsyncDelivery] = {}
+        """The unique jobs whose handlers have not returned, by their keys."""
         self._log = Log()
 
     def configure(self, settings: QueueSettings) -> None:
-        ceiling = settings.max_attempts or inf
-        if ceiling == self._ceiling:
-            return
-        self._ceiling = ceiling
-        for spec in dict.fromkeys(self._specs.values()):
-            if ceiling < (attempts := spec.retries.attempts) < inf:
-                text = "the job %s has %s attempts, but max-attempts of the queue %s is %s"
-                self._log.warning(text, spec.name, attempts, self.queue, ceiling)
+        self._ceiling = settings.max_attempts or inf
+        self._unique_header = settings.unique_header
+        self.plans = {name: self._plan(it, settings) for name, it in self._specs.items()}
 
     def handle(self, delivery: Delivery) -> object:
         if (spec := self._specs.get(delivery.headers.get(NAME_HEADER, ""))) is None:
             return delivery.postpone(*self._postponement(delivery))
         job = self._begin(spec, delivery)
-        if not self._middleware:
+        if not self._middleware and self._unique_header not in delivery.headers:
             return spec.handler(job, **job.args)
-        with nested(it.run(job) for it in self._middleware):
-            run_blocking(partial(spec.handler, **job.args), job)
+        with self._claim_key(delivery) as is_alone:
+            if not is_alone:
+                return delivery.postpone(*_OVERLAP)
+            with nested(it.run(job) for it in self._middleware):
+                run_blocking(partial(spec.handler, **job.args), job)
         return None
 
     def handle_async(self, delivery: AsyncDelivery) -> Awaitable[object]:
@@ -57,11 +61,36 @@ class Dispatcher:
         if (spec := self._specs.get(delivery.headers.get(NAME_HEADER, ""))) is None:
             return delivery.postpone(*self._postponement(delivery))
         job = self._begin(spec, delivery)
-        return self._run_wrapped(spec, job) if self._middleware else _start(spec, job)
+        if not self._middleware and self._unique_header not in delivery.headers:
+            return _start(spec, job)
+        return self._run_wrapped(spec, job)
 
     async def _run_wrapped(self, spec: Spec, job: AsyncJob) -> None:
-        async with nested_async(it.run(job) for it in self._middleware):
-            await run_async(partial(_start, spec), job)
+        with self._claim_key(job.delivery) as is_alone:
+            if not is_alone:
+                return await job.delivery.postpone(*_OVERLAP)
+            async with nested_async(it.run(job) for it in self._middleware):
+                return await run_async(partial(_start, spec), job)
+
+    @contextmanager
+    def _claim_key(self, delivery: Delivery | AsyncDelivery) -> Iterator[bool]:
+        """After a lost lease, the broker can deliver a key's next job while a handler runs."""
+        key = delivery.headers.get(self._unique_header) if self._unique_header else None
+        if key is None:
+            yield True
+        elif self._running.setdefault(key, delivery) is not delivery:
+            yield False
+        else:
+            try:
+                yield True
+            finally:
+                del self._running[key]
+
+    def _plan(self, spec: Spec, settings: QueueSettings) -> Plan:
+        retries = spec.retries
+        if settings.has_default_attempts and self._ceiling < retries.attempts < inf:
+            retries = replace(retries, overrides_queue=True)
+        return Plan(spec.name, retries, spec.timeout, settings.unique_header)
 
     def _begin[D: (Delivery, AsyncDelivery)](self, spec: Spec, delivery: D) -> Job[D]:
         attempts = spec.retries.attempts
@@ -76,7 +105,9 @@ class Dispatcher:
             text = f"the arguments of {spec.name!r} cannot be decoded: {error}"
             raise PermanentError(text) from None
         current_tenant.set(delivery.fairness_key)
-        return Job(spec.name, args, delivery.attempt >= min(attempts, self._ceiling), delivery)
+        if not self.plans[spec.name].retries.overrides_queue:
+            attempts = min(attempts, self._ceiling)
+        return Job(spec.name, args, delivery.attempt >= attempts, delivery)
 
     def _postponement(self, delivery: Delivery | AsyncDelivery) -> tuple[float, str]:
         """During a deployment, a newer worker may know the job."""

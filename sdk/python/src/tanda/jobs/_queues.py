@@ -53,6 +53,7 @@ _HEADERS = {
 @dataclass(frozen=True)
 class QueueSettings:
     max_attempts: int | None
+    has_default_attempts: bool
     priority_header: str | None
     ttl_header: str | None
     cost_header: str | None

@@ -35,7 +35,7 @@ class DefineOptions(TypedDict, total=False):
     queue: str
     """Default `jobs`."""
     attempts: int | None
-    """The most runs of one job. The queue's `max-attempts` is the default and the ceiling."""
+    """The most runs of one job. It overrides `max-attempts`, unless an operator has set that."""
     backoff: tuple[Duration, Duration] | None
     """The first and the longest delay between attempts; by default, those of the queue."""
     timeout: Duration | None
