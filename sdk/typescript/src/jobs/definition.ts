@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { integer } from "../core/errors.js";
 import { Log } from "../core/log.js";
-import { type Known, UnknownOptions } from "../core/unknown-options.js";
+import { checkOptions, type Known } from "../core/unknown-options.js";
 import { permanent } from "../fila/failure.js";
 import { checkHandler } from "../fila/handler.js";
 import { JOB_HEADER, prepare, toKey } from "../fila/message.js";
@@ -20,6 +20,7 @@ import type {
   ScheduleOptions,
   SendOptions,
 } from "./model.js";
+import { MESSAGE_OPTIONS, SCHEDULE_OPTIONS } from "./options.js";
 import type { StandardSchema } from "./schema.js";
 
 export const COST_HEADER = "tanda-cost";
@@ -49,11 +50,12 @@ export function defineJob<Input extends object = Record<string, unknown>, Args =
   if (typeof name !== "string" || name === "") {
     throw new TypeError(`the job's name is ${JSON.stringify(name)}; pass a text`);
   }
-  new UnknownOptions(new Log()).check("defineJob", options, OPTIONS);
+  checkOptions("defineJob", options, OPTIONS);
   const { attempts, backoff, timeoutMs, schema, unique } = options;
   if (attempts !== undefined) integer("attempts", attempts, 1);
   if (timeoutMs !== undefined) integer("timeoutMs", timeoutMs, 1);
   if (backoff) {
+    checkOptions("backoff", backoff, { initialMs: true, maxMs: true });
     const initialMs = integer("backoff.initialMs", backoff.initialMs, 0);
     integer("backoff.maxMs", backoff.maxMs, initialMs, Number.MAX_SAFE_INTEGER);
   }
@@ -113,6 +115,7 @@ export class JobDefinition<Input, Args = Received<Input>> {
    * `Date` depends on it.
    */
   message(args: Input, options: MessageOptions = {}): JobMessage {
+    checkOptions("message", options, MESSAGE_OPTIONS);
     const encoded = this.#arguments.encodeNow(args);
     if (this.options.unique && !("args" in encoded)) throw this.#arguments.asynchronous();
     return this.#build(encoded, options);
@@ -128,6 +131,7 @@ export class JobDefinition<Input, Args = Received<Input>> {
     const given: Record<string, unknown> = { ...options };
     const refused = ["delayMs", "idempotencyKey", "track"].find((it) => given[it] != null);
     if (refused) throw new TypeError(`the schedule "${name}" cannot have ${refused}; remove it`);
+    checkOptions("scheduleEntry", options, SCHEDULE_OPTIONS);
     return { definition: this, name: keyText("the schedule's name", name), args, options };
   }
 

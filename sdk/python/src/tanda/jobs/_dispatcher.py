@@ -5,6 +5,7 @@ import json
 import random
 from collections.abc import Awaitable, Iterable, Sequence
 from contextlib import nullcontext
+from dataclasses import replace
 from functools import partial
 from math import inf
 
@@ -23,6 +24,7 @@ from ._tenant_runs import TenantRuns
 _UNKNOWN_DELAY = 8, 12
 _UNWRAPPED = nullcontext()
 """It takes less CPU time than an empty stack of middleware."""
+_OVERLAP = 1, "an earlier run of the unique job has not returned"
 
 
 class Dispatcher:
@@ -39,17 +41,15 @@ class Dispatcher:
         self._middleware = middleware
         self._runs = runs
         self._ceiling = inf
+        self._unique_header: str | None = None
+        self._running: dict[str, Delivery | AsyncDelivery] = {}
+        """The unique jobs whose handlers have not returned, by their keys."""
         self._log = Log()
 
     def configure(self, settings: QueueSettings) -> None:
-        ceiling = settings.max_attempts or inf
-        if ceiling == self._ceiling:
-            return
-        self._ceiling = ceiling
-        for spec in dict.fromkeys(self._specs.values()):
-            if ceiling < (attempts := spec.retries.attempts) < inf:
-                text = "the job %s has %s attempts, but max-attempts of the queue %s is %s"
-                self._log.warning(text, spec.name, attempts, self.queue, ceiling)
+        self._ceiling = settings.max_attempts or inf
+        self._unique_header = settings.unique_header
+        self.plans = {name: self._plan(it, settings) for name, it in self._specs.items()}
 
     def handle(self, delivery: Delivery) -> object:
         if (spec := self._specs.get(delivery.headers.get(NAME_HEADER, ""))) is None:
@@ -59,12 +59,14 @@ class Dispatcher:
         except UnknownField as error:
             reason = unknown_argument(delivery, error)
             return delivery.postpone(*postponement(delivery, reason, self._log))
-        self._runs.add(job)
+        key = self._unique_key(delivery)
+        if not self._enter(job, key):
+            return delivery.postpone(*_OVERLAP)
         try:
             with nested(it.run(job) for it in self._middleware) if self._middleware else _UNWRAPPED:
                 run_blocking(partial(spec.handler, **job.args), job)
         finally:
-            self._runs.remove(job)
+            self._leave(job, key)
         return None
 
     def handle_async(self, delivery: AsyncDelivery) -> Awaitable[object]:
@@ -76,17 +78,40 @@ class Dispatcher:
         except UnknownField as error:
             reason = unknown_argument(delivery, error)
             return delivery.postpone(*postponement(delivery, reason, self._log))
-        is_plain = not (self._middleware or job.tenant)
+        is_plain = not (self._middleware or job.tenant or self._unique_header in delivery.headers)
         return _start(spec, job) if is_plain else self._run_wrapped(spec, job)
 
     async def _run_wrapped(self, spec: Spec, job: AsyncJob) -> None:
+        key = self._unique_key(job.delivery)
+        if not self._enter(job, key):
+            return await job.delivery.postpone(*_OVERLAP)
         scopes = (it.run(job) for it in self._middleware)
-        self._runs.add(job)
         try:
             async with nested_async(scopes) if self._middleware else _UNWRAPPED:
-                await run_async(partial(_start, spec), job)
+                return await run_async(partial(_start, spec), job)
         finally:
-            self._runs.remove(job)
+            self._leave(job, key)
+
+    def _unique_key(self, delivery: Delivery | AsyncDelivery) -> str | None:
+        return delivery.headers.get(self._unique_header) if self._unique_header else None
+
+    def _enter(self, job: Job | AsyncJob, key: str | None) -> bool:
+        """After a lost lease, the broker can deliver a key's next job while a handler runs."""
+        if key is not None and self._running.setdefault(key, job.delivery) is not job.delivery:
+            return False
+        self._runs.add(job)
+        return True
+
+    def _leave(self, job: Job | AsyncJob, key: str | None) -> None:
+        self._runs.remove(job)
+        if key is not None:
+            del self._running[key]
+
+    def _plan(self, spec: Spec, settings: QueueSettings) -> Plan:
+        retries = spec.retries
+        if settings.has_default_attempts and self._ceiling < retries.attempts < inf:
+            retries = replace(retries, overrides_queue=True)
+        return Plan(spec.name, retries, spec.timeout, settings.unique_header)
 
     def _begin[D: (Delivery, AsyncDelivery)](self, spec: Spec, delivery: D) -> Job[D]:
         attempts = spec.retries.attempts
@@ -103,7 +128,9 @@ class Dispatcher:
             text = f"the arguments of {spec.name!r} cannot be decoded: {error}"
             raise PermanentError(text) from None
         current_tenant.set(delivery.fairness_key)
-        return Job(spec.name, args, delivery.attempt >= min(attempts, self._ceiling), delivery)
+        if not self.plans[spec.name].retries.overrides_queue:
+            attempts = min(attempts, self._ceiling)
+        return Job(spec.name, args, delivery.attempt >= attempts, delivery)
 
 
 def postponement(delivery: Delivery | AsyncDelivery, reason: str, log: Log) -> tuple[float, str]:
