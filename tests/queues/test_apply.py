@@ -216,9 +216,10 @@ def test_independent_entries_share_their_commits(it: Deployment) -> None:
     assert it.export()["tanda_throttle_limits"][0]["limits"][0]["max_deliveries"] == 3
 
 
-def test_removing_a_header_of_the_sdks_gets_a_warning(it: Deployment) -> None:
+def test_removing_a_header_of_the_sdks_keeps_it_as_the_default(it: Deployment) -> None:
     it.run({"queues": [job_queue("q", {"ttl-header": "tanda-ttl-ms"})]})
-    assert "will ignore the SDKs' header" in it.run({"queues": [job_queue("q")]})
+    it.run({"queues": [job_queue("q")]})
+    assert it.broker.api("GET", "queues/q/job-settings")["ttl_header"] == "tanda-ttl-ms"
 
 
 @pytest.mark.parametrize("verb", ["apply", "import"])

@@ -79,7 +79,8 @@ class Application:
             self.call("POST", f"{batch}/cancel?fairness_key={key}")
         elif "hold" in jobs_of(number):
             job = f"{number}-{jobs_of(number).index('hold')}"
-            self.call("DELETE", f"queues/pages/messages/{job}?by=idempotency_key", done=404)
+            query = f"by=idempotency_key&fairness_key={key}"
+            self.call("DELETE", f"queues/pages/messages/{job}?{query}", done=404)
 
     def send(self, number: int, key: str) -> bool:
         with suppress(*CONNECTION_ERRORS), self.channel() as channel:

@@ -6,11 +6,11 @@ import pytest
 
 from checks import until
 
-NONE = {
+DEFAULTS = {
     "max_attempts": 3,
     "has_default_attempts": True,
-    "priority_header": None,
-    "ttl_header": None,
+    "priority_header": "tanda-priority",
+    "ttl_header": "tanda-ttl-ms",
     "cost_header": None,
     "batch_header": None,
     "unique_header": None,
@@ -28,7 +28,7 @@ NONE = {
         ({"max-attempts": 35}, {"max_attempts": 35, "has_default_attempts": False}),
         ({"max-attempts": 35, "type-header": "tanda-job"}, {"max_attempts": 35}),
         ({"priority-header": "p", "ttl-header": "t"}, {"priority_header": "p", "ttl_header": "t"}),
-        ({"priority-header": "p", "max-priority": 0}, {}),
+        ({"priority-header": "p", "max-priority": 0}, {"priority_header": None}),
         ({"cost-header": "c", "batch-header": "b"}, {"cost_header": "c", "batch_header": "b"}),
         ({"ordering-key": ["header:u"]}, {}),
         ({"ordering-key": ["header:u"], "debounce": 0}, {"unique_header": "u"}),
@@ -39,7 +39,7 @@ NONE = {
 )
 def test_a_header_is_shown_only_if_it_has_an_effect(broker, name, settings, changed):
     broker.api("POST", f"queues/{name}/settings", settings)
-    expected = NONE | changed | {"dead_letter_queue": f"{name}.dlq"}
+    expected = DEFAULTS | changed | {"dead_letter_queue": f"{name}.dlq"}
     assert broker.api("GET", f"queues/{name}/job-settings") == expected
 
 

@@ -3,6 +3,7 @@
 import json
 from collections.abc import Callable
 
+import pika
 import pytest
 
 from broker import AUTHENTICATION, Broker
@@ -144,8 +145,10 @@ def test_a_worker_that_holds_a_future_task_gets_a_hint(start_broker: Start) -> N
             return advice.split("`")[1].split()[1:] if "--due-header eta" in advice else []
 
         broker.tanda(*until(hint, "the advice names the setting"))
-        for headers in (task, {"eta": "tomorrow"}):
-            clients.publish("celery", "x", headers=headers)
+        unconfirmed = clients.amqp.connection.channel()
+        invalid = pika.BasicProperties(headers={"eta": "tomorrow"})
+        unconfirmed.basic_publish("", "celery", "x", invalid)
+        clients.publish("celery", "x", headers=task)
         found = findings(broker, "celery")
         assert 'header "eta"' in found["delayed"]["cause"] and "due_header_invalid" in found
         assert metric(broker, "tanda_queue_due_header_invalid_total", "celery") == 1
@@ -206,7 +209,7 @@ def test_a_forgotten_key_can_be_sent_again(clients: Clients, name: str) -> None:
     assert broker.http("POST", f"queues/{name}/purge?forget_key=yes")[0] == 400
     assert broker.http("POST", f"queues/{name}/purge?forget-key=true")[0] == 400
     assert broker.http("GET", f"queues/{name}/messages/{shown['id']}?fairness_key=a")[0] == 400
-    clients.create(f"{name}-plain", {})
+    clients.create(f"{name}-plain", {"dedup-key": ["idempotency-key"]})
     assert "omit" in broker.tanda("message", "show", f"{name}-plain", *keys, status=1)
 
 

@@ -17,6 +17,7 @@ def test_a_publish_rate_keeps_the_order(
     broker.tanda("quota", "set", "vhost", "/", "--max-publish-rate=3000")
     file.write_text("".join(f"{it}\n" for it in range(COUNT)))
     with file.open() as lines:
-        broker.tanda("send", "ledger", "--quiet", stdin=lines.fileno())
+        url = f"--url=http://127.0.0.1:{broker.ports['http']}"
+        broker.tanda("send", "ledger", "--quiet", url, stdin=lines.fileno())
     stored = json.loads(broker.tanda("--json", "queue", "peek", "ledger", f"--limit={COUNT}"))
     assert [int(it["payload"]) for it in stored["messages"]] == list(range(COUNT))

@@ -185,4 +185,4 @@ def test_only_a_publisher_that_gets_confirms_has_an_invalid_due_time_refused(cli
         with pytest.raises(pika.exceptions.NackError):
             clients.amqp.basic_publish("", name, "confirmed", invalid)
     clients.expect(name, *["unconfirmed"] * 20)
-    assert "due time was invalid" in clients.broker.tanda("queue", "explain", name)
+    assert "no valid time" in clients.broker.tanda("queue", "explain", name)

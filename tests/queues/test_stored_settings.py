@@ -69,7 +69,9 @@ def check_created(clients, queue):
     clients.expect(queue, "5", "9")
     clients.publish(queue, "discarded", expiration="0")
     clients.expect(queue)
-    clients.expect(f"{queue}.dlq", *["dead"] * 4, "stored", "1", "discarded")
+    clients.wait_for_depth(f"{queue}.dlq", 7)
+    dead = sorted(clients.get(f"{queue}.dlq", auto_ack=True)[2].decode() for _ in range(7))
+    assert dead == ["1", *["dead"] * 4, "discarded", "stored"]
     clients.expect("parked")
 
 

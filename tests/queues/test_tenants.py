@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 import requests
+import tanda
 from tanda import fila
 
 from broker import ADMIN_KEY, AUTHENTICATION, Broker, unpack
@@ -113,8 +114,11 @@ def test_a_job_is_found_only_for_its_tenant(own: Clients) -> None:
     own.create("hashed", {"dedup-key": ["payload"]})
     send(own, "plain", "acme", "done")
     own.amaquet.call("queue.ack", queue="plain", ids=[own.pop("plain")["id"]])
-    for queue in ["plain", "scoped", "hashed"]:
+    for queue in ["plain", "scoped"]:
         send(own, queue, "acme", "a/7")
+    with pytest.raises(tanda.ServerError, match="dedup-key would override"):
+        send(own, "hashed", "acme", "a/7")
+    own.send("hashed", "a/7", key="acme")
     own.fail("plain")
     found = broker.api("GET", "tenants/acme/messages/a%2F7")
     assert found["messages"] == [having(queue="plain.dlq"), having(queue="scoped")]
@@ -146,7 +150,7 @@ def test_a_pause_also_holds_the_next_job_of_an_empty_queue(own: Clients) -> None
     own.amqp.queue_declare("", exclusive=True)
     assert re.search("warning.*TTL", own.broker.tanda("queue", "pause", "q", "--tenant=b"))
     paused = own.broker.tanda("tenant", "pause", "acme", "--for=1h")
-    assert re.search("created later\nwarning.*TTL.*\n.*in 1 queue for 1h", paused)
+    assert re.search("created later\n.*warning.*TTL.*\n.*in 1 queue for 1h", paused)
     assert "paused, and has no jobs, in q." in own.broker.tanda("tenant", "show", "acme")
     for tenant in ["acme", "globex"]:
         own.send("q", tenant, key=tenant)
@@ -178,19 +182,18 @@ def test_a_pause_covers_later_queues_of_every_group(own: Clients, end: list[str]
 
 
 def test_a_login_that_sets_no_policies_pauses_only_its_own_queues(start_broker: Start) -> None:
-    broker = start_broker(*AUTHENTICATION)
-    admin = f"--api-key={ADMIN_KEY}"
+    broker = start_broker(AUTHENTICATION)
     for queue in ["own", "other"]:
-        broker.tanda("queue", "create", queue, admin)
-    created = broker.tanda("--json", "key", "create", "team", "--grant=admin:own", admin)
+        broker.tanda("queue", "create", queue)
+    created = broker.tanda("--json", "key", "create", "team", "--grant=admin:own")
     team = f"--api-key={json.JSONDecoder().raw_decode(created[created.index('{') :])[0]['key']}"
     paused = broker.tanda("tenant", "pause", "acme", team)
     assert "in 1 queue" in paused and "no later queue" in paused
-    assert "whole virtual host" not in broker.tanda("tenant", "show", "acme", admin)
-    broker.tanda("tenant", "pause", "acme", admin)
+    assert "whole virtual host" not in broker.tanda("tenant", "show", "acme")
+    broker.tanda("tenant", "pause", "acme")
     assert "may set policies" in broker.tanda("tenant", "resume", "acme", team, status=1)
-    assert "in 2 queues" in broker.tanda("tenant", "resume", "acme", admin)
-    assert "paused" not in broker.tanda("tenant", "show", "acme", admin)
+    assert "in 2 queues" in broker.tanda("tenant", "resume", "acme")
+    assert "paused" not in broker.tanda("tenant", "show", "acme")
 
 
 @pytest.mark.parametrize("creator", ["http", "amqp", "amaquet", "definitions", "script"])
@@ -210,7 +213,7 @@ def test_two_tenants_can_use_one_idempotency_key(clients: Clients, name: str, cr
         clients.publish(name, tenant, headers={header: tenant, "x-idempotency-key": "invoice-17"})
     show = ["message", "show", name, "--idempotency-key=invoice-17"]
     assert "globex" in clients.broker.tanda(*show, "--tenant=globex")
-    assert "--tenant" in clients.broker.tanda(*show, status=1)
+    assert "--tenant" in clients.broker.tanda(*show, status=3)
     clients.expect(name, "acme", "globex")
 
 
@@ -300,9 +303,9 @@ def test_the_requests_of_a_report_do_not_grow_with_its_queues(own: Clients) -> N
             for _ in range(2):
                 own.send(f"q{number}", "job", key="acme")
         costs.append(cost(numbers.stop))
-    # One for each of the three groups, one for the virtual host, one for the overrides, and two
-    # that detect moves.
-    assert costs == [7, 7]
+    # One for each of the three groups, one for the virtual host, one for the overrides, one for
+    # the pause, and two that detect moves.
+    assert costs == [8, 8]
 
 
 def test_a_removal_changes_only_the_queues_that_know_the_tenant(own: Clients) -> None:

@@ -87,7 +87,7 @@ FAULTY = {
         "wait_exceeded", {"ordering": "queue", "max-wait": 2000}, quick, 2, first=[{"delay": 9999}]
     ),
     "endless": Workload("endless_postponement", {}, lambda it: it.postpone(0.3), stored=1),
-    "undated": Workload("due_header_invalid", {"due-header": "tenant"}, quick, rate=1),
+    "undated": Workload("refusing", {"due-header": "tenant"}, quick, rate=1),
     "reminders": Workload(
         "dead_letters",
         {"max-length": 1, "overflow": "drop-head"},

@@ -292,8 +292,14 @@ impl Model {
                 8 + 15 + name.len() as u64
             };
             message.has_cause = true;
+            let due = match message.place {
+                Location::Delayed(due) => Some(due),
+                Location::Ready | Location::Behind(_) | Location::Leased(_) | Location::Leaving => {
+                    None
+                }
+            };
             let dead_letters = self.queue(&format!("{name}.dlq")).unwrap();
-            dead_letters.put(message, false, None, tie);
+            dead_letters.put(message, false, due, tie);
         }
     }
 

@@ -126,7 +126,7 @@ fn invalid_due_headers(facts: &Facts<'_>) -> Option<Finding> {
         grouped(count)
     );
     let finding = Draft::new("due_header_invalid", Severity::Info, cause)
-        .advice("Have the publisher send ISO 8601, an AMQP timestamp or Unix milliseconds.")
+        .advice("Have the publisher send ISO 8601, an AMQP timestamp or a Unix time.")
         .ends("The count starts again when the queue gets a new leader.");
     Some(finding)
 }

@@ -181,7 +181,7 @@ impl LossText<'_> {
     }
 }
 
-/// What the queue has dropped since its creation. Other findings cover dead letters and refusals.
+/// What the queue has dropped since its creation. Other findings cover dead letters and limits.
 pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     const WARNING_PERCENT: u64 = 5;
     let outcomes = &facts.jobs.outcomes;
@@ -208,5 +208,12 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
         Some(draft.object(ObjectKind::Queue, text.queue).ends(ends))
     };
     let all = [Loss::Expired, Loss::Overflowed, Loss::Rejected];
-    all.into_iter().filter_map(describe).collect()
+    let mut findings = Vec::from_iter(all.into_iter().filter_map(describe));
+    // A nack and most results of Fila have no text.
+    if let Some(PublishError::Ignored(option)) = outcomes.refusal {
+        let cause = format!("The queue has refused a job: {}.", option.refusal());
+        let draft = Draft::new("refusing", Severity::Info, cause);
+        findings.push(draft.ends("The finding ends with another refusal, or a new leader."));
+    }
+    findings
 }

@@ -82,7 +82,7 @@ fn the_history_ends_with_the_present_states_and_the_ledger() {
     };
     wait_until(|| {
         let present = samples(&server).pop().unwrap();
-        totals(&present) == [1, 0, 1, 2, 0] && present["outcomes"]["dropped"]["rate"].is_f64()
+        totals(&present) == [1, 1, 0, 2, 0] && present["outcomes"]["dead_lettered"]["rate"].is_f64()
     });
     assert_eq!(totals(&samples(&server)[0]), [0; 5]);
     let (_, history) = server.get("/api/tanda/queues/jobs/history?age=60&step=1");

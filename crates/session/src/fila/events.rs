@@ -109,6 +109,11 @@ fn enqueue_result(
             false => link.retry_later(request_id, text, None),
         };
     }
+    if let Some(first @ PublishResult::Refused(PublishError::Ignored(option))) = results.first()
+        && results.iter().all(|it| it == first)
+    {
+        return (link.outbound).error(request_id, ErrorCode::InvalidFrame, option.refusal(), &[]);
+    }
     let cluster = link.protocol.cluster.as_ref();
     let hints: Vec<_> = forwarded
         .iter()

@@ -1,6 +1,5 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { integer } from "../core/errors.js";
-import { Log } from "../core/log.js";
 import { checkOptions, type Known } from "../core/unknown-options.js";
 import { permanent } from "../fila/failure.js";
 import { checkHandler } from "../fila/handler.js";

@@ -45,7 +45,10 @@ fn a_dry_run_covers_every_queue_that_the_keys_reach() {
     let only_failures = policy("", &json!({"dead-letter-on": "failure"}));
     assert_eq!(
         losses(&api, &only_failures),
-        json!([["c", "dead-letter-on", 1, null]])
+        json!([
+            ["b", "dead-letter-on", 1, null],
+            ["c", "dead-letter-on", 1, null]
+        ])
     );
     api.put("policies/%2F/p", &policy("", &ttl));
     for (definition, expected) in [

@@ -149,9 +149,7 @@ impl Sentences<'_> {
         let show = self.command("queue show", None, "");
         (
             format!("The due-header had an invalid time in {messages}, and so caused no delay."),
-            format!(
-                "Have the publisher send ISO 8601 or Unix milliseconds. {show} names the header."
-            ),
+            format!("Have the publisher send ISO 8601 or a Unix time. {show} names the header."),
         )
     }
 
