@@ -102,7 +102,7 @@ fn expired_and_rejected_messages_are_counted() {
     }
     assert_eq!(
         sample(&mut h, "q.dlq").readings()[Counter::Enqueue].total,
-        1
+        2
     );
 }
 

@@ -129,7 +129,15 @@ fn invalid_settings_are_refused() {
 
 #[test]
 fn stored_invalid_settings_open_and_delay_nothing() {
-    let mut b = with_message("quorum", &arguments("failed"));
+    let mut b = broker();
+    // The queue then has the layout in which earlier releases stored unchecked arguments.
+    (b.h.engine.conditions()).set_cluster_version(tanda_model::CLUSTER_VERSION_MIN);
+    let quorum = vec![("x-queue-type", Value::text("quorum"))];
+    b.declared(
+        CLIENT,
+        with_args("jobs", &[arguments("failed"), quorum.clone()].concat()),
+    );
+    b.send(&[job("a")]);
     let keys = [
         as_policy(&arguments("failed")),
         vec![("max-length", int(7))],
@@ -141,7 +149,6 @@ fn stored_invalid_settings_open_and_delay_nothing() {
         }
     }
     b.h.restart_unchecked(0);
-    let quorum = vec![("x-queue-type", Value::text("quorum"))];
     b.declared(
         CLIENT,
         with_args("jobs", &[arguments("mailed"), quorum].concat()),

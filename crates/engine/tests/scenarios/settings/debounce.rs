@@ -338,7 +338,6 @@ fn a_queue_over_its_limits_accepts_only_replacements() {
 
 #[test]
 fn a_replaced_message_frees_its_content_but_not_its_idempotency_key() {
-    let edits = ["a1", "a2", "a1"].map(|it| edit(it).idempotency(it));
     for (key, expected) in [
         ("dedup-key=[payload]", "a1"),
         (
@@ -348,6 +347,11 @@ fn a_replaced_message_frees_its_content_but_not_its_idempotency_key() {
         ("dedup-key=[payload,idempotency-key]", "a2"),
         ("", "a2"),
     ] {
+        let keyed = |it| match key.contains("[payload]") {
+            true => edit(it),
+            false => edit(it).idempotency(it),
+        };
+        let edits = ["a1", "a2", "a1"].map(keyed);
         for publish in WAYS {
             for stored in 1..=edits.len() {
                 let mut b = debounced(&format!("debounce=100 {key}"));
@@ -357,7 +361,7 @@ fn a_replaced_message_frees_its_content_but_not_its_idempotency_key() {
                 b.advance(200);
                 assert_eq!(b.take_all("jobs"), expected, "{key}, {stored}");
                 // The message that ran keeps its key.
-                publish(&mut b, &[edit(expected).idempotency(expected)]);
+                publish(&mut b, &[keyed(expected)]);
                 assert_eq!(b.counts("jobs").depth, 0);
             }
         }

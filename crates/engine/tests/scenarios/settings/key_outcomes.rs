@@ -9,11 +9,14 @@ use crate::harness::{Msg, build};
 use crate::scenarios::broker::{Broker, NACK, job};
 
 impl Broker {
-    fn key_outcome(&mut self, queue: &str, key: &str) -> Option<KeyOutcome> {
+    fn key_outcome(&mut self, tenant: &str, key: &str) -> Option<KeyOutcome> {
         self.call(ShowOutcome {
             vhost: VHOST,
-            name: queue.to_owned(),
-            selector: Selector::IdempotencyKey(key.to_owned()),
+            name: "jobs".to_owned(),
+            selector: Selector::Keys {
+                fairness_key: tenant.to_owned(),
+                idempotency_key: key.to_owned(),
+            },
         })
     }
 
@@ -71,9 +74,9 @@ fn every_outcome_survives_a_restart_and_a_snapshot() {
         let settings = format!("max-attempts=1 overflow=drop-head {settings}");
         b.define_queue("jobs", &settings).unwrap();
         b.send(&[keyed("a", "acme")]);
-        assert_eq!(b.key_outcome("jobs", "a"), None);
+        assert_eq!(b.key_outcome("acme", "a"), None);
         acts.iter().for_each(|act| act(&mut b));
-        let found = b.key_outcome("jobs", "a").unwrap();
+        let found = b.key_outcome("acme", "a").unwrap();
         assert_eq!(
             (found.id, found.reason(), found.from_dead_letter_queue),
             (b.id("a"), Some(reason), from_dead_letter_queue),
@@ -81,7 +84,7 @@ fn every_outcome_survives_a_restart_and_a_snapshot() {
         );
         for _ in 0..2 {
             b.restart(0);
-            assert_eq!(b.key_outcome("jobs", "a"), Some(found), "{settings}");
+            assert_eq!(b.key_outcome("acme", "a"), Some(found), "{settings}");
             b.snapshot();
         }
         assert_eq!(
@@ -89,7 +92,7 @@ fn every_outcome_survives_a_restart_and_a_snapshot() {
             [0, 1, 0],
             "{settings}"
         );
-        assert_eq!(b.key_outcome("jobs", "a"), None);
+        assert_eq!(b.key_outcome("acme", "a"), None);
     }
 }
 
@@ -99,11 +102,11 @@ fn an_outcome_ends_with_the_window_and_does_not_pass_to_the_next_job() {
     b.send(&[keyed("a", "")]);
     b.take_all("jobs");
     b.advance(99);
-    assert!(b.key_outcome("jobs", "a").is_some());
+    assert!(b.key_outcome("", "a").is_some());
     b.advance(1);
-    assert_eq!(b.key_outcome("jobs", "a"), None);
+    assert_eq!(b.key_outcome("", "a"), None);
     assert_eq!(b.publish(&[job("b").idempotency("a")]), ["b"]);
-    assert_eq!(b.key_outcome("jobs", "a"), None);
+    assert_eq!(b.key_outcome("", "a"), None);
 }
 
 #[test]
@@ -123,6 +126,7 @@ fn forgetting_a_tenant_spares_other_tenants_and_the_keys_of_queued_jobs() {
     assert_eq!(b.forget_tenant("jobs", "acme", false), [0; 3]);
     assert_eq!([b.events("done"), b.events("other")], ["", "published"]);
     b.restart(0);
-    let again = ["done", "other", "queued"].map(|it| job("new").idempotency(it));
+    let again = [("acme", "done"), ("acme2", "other"), ("acme", "queued")]
+        .map(|(tenant, key)| job("new").key(tenant).idempotency(key));
     assert_eq!(b.publish(&again), ["new", "=other", "=queued"]);
 }

@@ -163,8 +163,9 @@ fn refusals_and_duplicates_are_counted_on_every_path() {
             let mut b =
                 Broker::with_settings(&format!("max-length=1 overflow=reject-publish {script}"));
             b.define_queue("other", "").unwrap();
-            b.offer(job("a").idempotency("k"));
-            b.request(path(job("again").idempotency("k")));
+            // A transaction could not wait for a script to find the tenant of another key.
+            b.offer(job("a").idempotency("1:j:0::k"));
+            b.request(path(job("again").idempotency("1:j:0::k")));
             b.request(path(job("too many")));
             b.h.engine.conditions().set_storage_full(true);
             b.request(path(job("no space")));
