@@ -911,6 +911,7 @@ export interface paths {
                             catch_up_ms?: number | null;
                             cron?: string | null;
                             every_ms?: number | null;
+                            former_jobs?: string[];
                             id_header?: string | null;
                             message?: {
                                 content_type?: string | null;
@@ -928,6 +929,7 @@ export interface paths {
                             name?: string;
                             paused?: boolean;
                             queue?: string;
+                            replace?: boolean;
                             spread_ms?: number;
                             time_zone?: string | null;
                             vhost?: string | null;
@@ -1344,6 +1346,7 @@ export interface paths {
                             catch_up_ms?: number | null;
                             cron?: string | null;
                             every_ms?: number | null;
+                            former_jobs?: string[];
                             id_header?: string | null;
                             message?: {
                                 content_type?: string | null;
@@ -1361,6 +1364,7 @@ export interface paths {
                             name?: string;
                             paused?: boolean;
                             queue?: string;
+                            replace?: boolean;
                             spread_ms?: number;
                             time_zone?: string | null;
                             vhost?: string | null;
@@ -3560,6 +3564,7 @@ export interface paths {
                             catch_up_ms?: number | null;
                             cron?: string | null;
                             every_ms?: number | null;
+                            former_jobs?: string[];
                             id_header?: string | null;
                             message?: {
                                 content_type?: string | null;
@@ -3577,6 +3582,7 @@ export interface paths {
                             name?: string;
                             paused?: boolean;
                             queue?: string;
+                            replace?: boolean;
                             spread_ms?: number;
                             time_zone?: string | null;
                             vhost?: string | null;
@@ -3965,6 +3971,7 @@ export interface paths {
                             catch_up_ms?: number | null;
                             cron?: string | null;
                             every_ms?: number | null;
+                            former_jobs?: string[];
                             id_header?: string | null;
                             message?: {
                                 content_type?: string | null;
@@ -3982,6 +3989,7 @@ export interface paths {
                             name?: string;
                             paused?: boolean;
                             queue?: string;
+                            replace?: boolean;
                             spread_ms?: number;
                             time_zone?: string | null;
                             vhost?: string | null;
@@ -4560,7 +4568,6 @@ export interface paths {
             responses: {
                 "2XX": {
                     headers: {
-                        "x-tanda-partial"?: string;
                         [name: string]: unknown;
                     };
                     content: {
@@ -6325,6 +6332,7 @@ export interface paths {
                         catch_up_ms?: number | null;
                         cron?: string | null;
                         every_ms?: number | null;
+                        former_jobs?: string[];
                         id_header?: string | null;
                         message?: {
                             content_type?: string | null;
@@ -6340,6 +6348,7 @@ export interface paths {
                             weight?: number | null;
                         };
                         paused?: boolean;
+                        replace?: boolean;
                         spread_ms?: number;
                         time_zone?: string | null;
                     };
@@ -7530,6 +7539,7 @@ export interface components {
         AttentionState: ("unavailable" | "stuck" | "failing" | "slow" | "growing") | string;
         AttentionStatus: ("ok" | "attention" | "unknown") | string;
         AttentionSubject: {
+            argument?: string | null;
             batch?: string | null;
             client_name?: string | null;
             connection?: string | null;
@@ -8971,6 +8981,7 @@ export interface components {
             catch_up_ms: number | null;
             cron: string | null;
             every_ms: number | null;
+            former_jobs?: string[];
             id_header: string | null;
             last_time: number | null;
             message: components["schemas"]["ScheduleMessage"];
@@ -8978,6 +8989,7 @@ export interface components {
             name: string;
             next_times: number[];
             paused: boolean;
+            replace?: boolean;
             spread_ms: number;
             time_zone: string | null;
             warnings?: string[];
@@ -8987,11 +8999,13 @@ export interface components {
             catch_up_ms: number | null;
             cron: string | null;
             every_ms: number | null;
+            former_jobs?: string[];
             id_header: string | null;
             message: components["schemas"]["ScheduleMessage"];
             name: string;
             paused: boolean;
             queue: string;
+            replace?: boolean;
             spread_ms: number;
             time_zone: string | null;
             vhost?: string | null;
@@ -9139,6 +9153,8 @@ export interface components {
         Tenant: {
             at_ms: number;
             key: string;
+            may_pause: boolean;
+            pause: components["schemas"]["Pause"] | null;
             queues: components["schemas"]["TenantQueue"][];
             throttle_limits: components["schemas"]["ThrottleOverride"][];
             unavailable_queues: string[];

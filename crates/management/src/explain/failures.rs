@@ -126,8 +126,8 @@ impl FaultText<'_> {
             ),
             FaultKind::MissingHandler { other_types } if let Some(it) = &self.subject.argument => {
                 format!(
-                    "The workers do not know the argument {} of {job_type}, and keep postponing the jobs \
-                 that have it.{}",
+                    "The workers do not know the argument {} of {job_type}, and keep postponing \
+                     the jobs that have it.{}",
                     quoted(it),
                     others(other_types),
                 )
