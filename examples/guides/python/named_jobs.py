@@ -43,8 +43,9 @@ def is_resized() -> bool:
 
 signal_when(is_resized, signal.SIGTERM)
 
-jobs.run(concurrency=8)
+if __name__ == "__main__":
+    jobs.run(concurrency=8)
 
-print("tracked job:", jobs.status(handle))
-print("scans:", *map(jobs.status, scans))
-jobs.close()
+    print("tracked job:", jobs.status(handle))
+    print("scans:", *map(jobs.status, scans))
+    jobs.close()

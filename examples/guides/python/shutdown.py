@@ -23,11 +23,12 @@ def export(job: tanda.Job, rows: int) -> None:
         write_row(row)
 
 
-with jobs:
-    handle = export.options(track=True).send(rows=1_000_000).handle
-    # The second signal ends the grace period.
-    signal_when(started.is_set, signal.SIGTERM, signal.SIGINT)
+if __name__ == "__main__":
+    with jobs:
+        handle = export.options(track=True).send(rows=1_000_000).handle
+        # The second signal ends the grace period.
+        signal_when(started.is_set, signal.SIGTERM, signal.SIGINT)
 
-    jobs.run(concurrency=16, grace=20)
+        jobs.run(concurrency=16, grace=20)
 
-    print("after the shutdown:", jobs.status(handle))
+        print("after the shutdown:", jobs.status(handle))

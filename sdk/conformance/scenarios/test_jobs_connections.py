@@ -1,5 +1,6 @@
 """A client's HTTP connections: their number, their reuse, and those that the broker closes."""
 
+import time
 from contextlib import closing
 
 import pytest
@@ -9,6 +10,8 @@ from suite.jobs import url_of
 from suite.proxy import Proxy
 
 CONNECTIONS_MAX = 8
+# A client replaces a connection that was idle for this long, as one can be on a busy machine.
+IDLE_MAX_S = 2
 # More than the broker's HTTP listener holds.
 BURST = 300
 
@@ -26,16 +29,17 @@ def test_concurrent_calls_share_a_few_connections(open_jobs, new_broker, http_pr
     handles = [it.ok()["handle"] for it in [sender.try_send("a", track=True) for _ in range(BURST)]]
     jobs = open_jobs(url_of(http_proxy.port), api_key=None)
     assert jobs.state(first) == "waiting"
-    before = http_proxy.accepted
+    before, began = http_proxy.accepted, time.monotonic()
 
     http_proxy.passes_replies.clear()
     cancels = [jobs.call("cancel", handle=it) for it in handles]
     until(lambda: http_proxy.connections >= CONNECTIONS_MAX, "the client uses all its connections")
     cancels[-1].assert_pending()
+    assert http_proxy.accepted - before <= CONNECTIONS_MAX
     http_proxy.passes_replies.set()
     for reply in cancels:
         has(reply.ok(), cancelled=True)
-    assert http_proxy.accepted - before <= CONNECTIONS_MAX
+    assert http_proxy.accepted - before <= CONNECTIONS_MAX * (1 + (time.monotonic() - began) // IDLE_MAX_S)
     for reply in [jobs.call("status", handle=it) for it in handles]:
         has(reply.ok(), state="cancelled")
 

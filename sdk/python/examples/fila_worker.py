@@ -51,4 +51,5 @@ async def main() -> None:
             print(await done.get())
 
 
-asyncio.run(main())
+if __name__ == "__main__":
+    asyncio.run(main())

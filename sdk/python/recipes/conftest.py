@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 from demo.process import Process
+from worker.deployment import Deployment
 
 import tanda
 
@@ -44,3 +45,10 @@ def broker_url(tmp_path_factory):
             yield url
         finally:
             broker.stop()
+
+
+@pytest.fixture
+def app(tmp_path, broker_url):
+    """The worker command with the jobs of `worker/app.py`."""
+    yield (deployment := Deployment(tmp_path))
+    deployment.close()

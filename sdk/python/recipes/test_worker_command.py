@@ -4,21 +4,16 @@ import os
 import runpy
 import shlex
 import signal
+import time
 
 import pytest
 from demo.process import wait_until
-from worker.deployment import Deployment, wait_for_end
+from worker.deployment import wait_for_end
 
 PAGE = "../python-workers.md"
 TIMED_OUT = "TimeoutError: the handler exceeded its time limit of 0.5 s"
 
 both_kinds = pytest.mark.parametrize("target", ["app:jobs", "app:async_jobs"])
-
-
-@pytest.fixture
-def app(tmp_path, broker_url):
-    yield (deployment := Deployment(tmp_path))
-    deployment.close()
 
 
 @both_kinds
@@ -144,8 +139,10 @@ def test_a_second_signal_ends_the_grace_period_and_a_third_all_processes(app):
     pid = app.wait_for(stubborn, "sleep")["pid"]
     app.command.send_signal(signal.SIGINT)
     app.wait_for_log("takes no more jobs")
+    time.sleep(0.5)  # An earlier signal would be a repeat.
     app.command.send_signal(signal.SIGINT)
     wait_until(lambda: app.counts() == (2, 1), "the cancelled job is requeued")
+    time.sleep(0.5)
     app.command.send_signal(signal.SIGINT)
     assert app.exit_status() == 130
     wait_for_end(pid)

@@ -10,9 +10,10 @@ from tanda.management._records import decode_record
 def no_thread_is_left():
     before = threading.enumerate()
     yield
-    # `close` does not wait for a handler that has timed out, or for an abandoned request.
+    # `close` does not wait for a handler that has timed out, an abandoned request or the log.
+    unawaited = "tanda-worker", "tanda-request", "tanda-log", "tanda-callbacks"
     for thread in set(threading.enumerate()) - set(before):
-        if thread.name.startswith(("tanda-worker", "tanda-request")):
+        if thread.name.startswith(unawaited):
             thread.join(30)
     assert threading.enumerate() == before
 

@@ -89,14 +89,14 @@ def test_ended_calls_share_a_wake_up() -> None:
     threads.join()
 
 
-def test_a_callback_cannot_send() -> None:
+def test_code_on_the_loop_cannot_send() -> None:
     async def send() -> None:
         client.producer.send(fila.Message("jobs", b""))
 
     with (
         queue_peer() as peer,
         fila.Client(peer.address) as client,
-        pytest.raises(RuntimeError, match="callback"),
+        pytest.raises(RuntimeError, match="on the client's loop"),
     ):
         client.consumer._portal.run(send())
     assert peer.of(Op.ENQUEUE) == []

@@ -84,7 +84,9 @@ ADMIN = {
     "ask for the cluster": lambda it: it.cluster_status(),
 }
 CALL_FOR_REPLY = {int(NAMED[name]["number"], 16) - 1: call for name, call in ADMIN.items()}
-ROUTER = SimpleNamespace(settings=Settings(), learn=lambda *_: None)
+ROUTER = SimpleNamespace(
+    settings=Settings(), learn=lambda *_: None, reconnector=SimpleNamespace(on_crash=[])
+)
 
 
 def each(*opcodes):
@@ -206,7 +208,7 @@ def test_enqueue(vector):
 @each("EnqueueResult", "AckResult", "NackResult", "ExtendLeaseResult")
 def test_batch_results(vector):
     hints = []
-    router = SimpleNamespace(settings=Settings(), learn=lambda *hint: hints.append(hint))
+    router = SimpleNamespace(**vars(ROUTER) | {"learn": lambda *hint: hints.append(hint)})
     leases, fields, body = Leases(router), vector["fields"], body_of(vector)
     batcher = {
         "EnqueueResult": fila.AsyncProducer(router, "", "", None)._batcher,

@@ -224,7 +224,7 @@ def test_only_callers_that_were_waiting_share_a_failure() -> None:
     first = calls.start(lambda: may_fail.wait() / 0)
     assert calls.start(lambda: "repeated") is first
     may_fail.set()
-    assert isinstance(first.exception(), ZeroDivisionError)
+    assert isinstance(first.result(), ZeroDivisionError)
     assert calls.start(lambda: "later").result() == "later"
 
 

@@ -53,7 +53,7 @@ Open = Callable[..., App]
 
 @pytest.fixture(params=[False, True], ids=["blocking", "asyncio"])
 def open_app(request: pytest.FixtureRequest) -> Iterator[Open]:
-    portal = Portal() if request.param else None
+    portal = Portal(print) if request.param else None
     yield lambda *arguments, **options: App(portal, *arguments, **options)
     if portal:
         portal.close(asyncio.sleep(0))

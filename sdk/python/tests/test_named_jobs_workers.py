@@ -68,7 +68,7 @@ class App:
 @pytest.fixture(params=[False, True], ids=["blocking", "asyncio"])
 def app(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[App]:
     monkeypatch.setattr(Queues, "_read", lambda *_: SETTINGS)
-    portal = Portal() if request.param else None
+    portal = Portal(print) if request.param else None
     with queue_peer() as peer:
         yield (app := App(peer, portal))
         app.call(app.jobs.close)

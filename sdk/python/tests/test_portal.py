@@ -2,7 +2,6 @@
 
 import asyncio
 import socket
-import threading
 from contextlib import suppress
 
 import pytest
@@ -14,7 +13,7 @@ from tanda._portal import Portal
 
 @pytest.fixture
 def portal():
-    portal = Portal()
+    portal = Portal(print)
     yield portal
     portal.close(asyncio.sleep(0))
 
@@ -41,15 +40,6 @@ def test_an_item_does_not_wait_for_an_interrupted_submit(portal, monkeypatch, in
     with suppress(KeyboardInterrupt):
         pipeline.submit("outer")
     assert pipeline.submit("later").result(30) == "later"
-
-
-def test_a_handler_thread_reports_while_the_main_thread_is_inside_a_call(portal):
-    reported = threading.Event()
-    with portal._lock:
-        thread = threading.Thread(target=portal.post, args=[reported.set])
-        thread.start()
-        assert reported.wait(30)
-    thread.join()
 
 
 def test_no_item_overtakes_one_that_waits(portal):

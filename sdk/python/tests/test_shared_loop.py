@@ -3,7 +3,6 @@
 import asyncio
 import select
 import selectors
-import signal
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -13,7 +12,6 @@ import pytest
 from peer import TIMEOUT, until
 from queue_peer import QueuePeer, queue_peer
 
-import tanda
 from tanda import _loop, fila
 from tanda._link import Link
 from tanda._portal import Portal
@@ -59,91 +57,26 @@ def pool() -> Iterator[ThreadPoolExecutor]:
         yield pool
 
 
-def take_over(send: Callable[[fila.Message], object], io: list[Any]) -> None:
-    """Send until a send needs no other thread."""
-
-    def is_alone() -> bool:
-        io.clear()
-        send(MESSAGE)
-        return io == [(it, threading.current_thread()) for it in ("write", "read")]
-
-    until(is_alone)
-
-
-def start_unanswered_send(
-    peer: QueuePeer, client: fila.Client, pool: ThreadPoolExecutor, io: list[Any]
-) -> Any:
-    """Return the future of a send whose thread runs the loop."""
-    pool.submit(take_over, client.producer.send, io).result()
-    peer.ignored.add(Op.ENQUEUE)
-    peer.requests.clear()
-    sending = pool.submit(client.producer.send, MESSAGE)
-    until(lambda: peer.of(Op.ENQUEUE))
-    return sending
-
-
 def lead(portal: Portal, callback: Callable[[], object]) -> None:
     """Run `callback` on the loop, on the calling thread."""
 
     def attempt() -> bool:
-        done = threading.Event()
+        return portal.run_here(callback, lambda: True) or bool(portal.post(bool))
 
-        def run() -> None:
-            if threading.current_thread() is caller:
-                results.append(callback())
-            done.set()
-
-        portal.call(run, done.is_set)
-        assert done.wait(TIMEOUT)
-        return bool(results)
-
-    caller, results = threading.current_thread(), []
     until(attempt)
 
 
-@pytest.mark.parametrize("has_limit", [False, True])
-def test_a_sender_writes_and_reads(
-    io: list[Any], client: fila.Client, pool: ThreadPoolExecutor, has_limit: bool
+def test_a_sender_takes_no_turn(
+    io: list[Any], client: fila.Client, pool: ThreadPoolExecutor
 ) -> None:
-    def send_within(message: fila.Message) -> None:
-        client.producer._send_within(message, TIMEOUT, "late")
-
-    pool.submit(take_over, send_within if has_limit else client.producer.send, io).result()
+    assert len(list(pool.map(client.producer.send, [MESSAGE] * 50))) == 50
+    assert {thread.name for _, thread in io} == {"tanda"}
 
 
-def test_one_sender_writes_and_reads_for_the_others(
-    io: list[Any], peer: QueuePeer, client: fila.Client, pool: ThreadPoolExecutor
+def test_the_background_thread_reconnects_after_a_turn(
+    peer: QueuePeer, client: fila.Client
 ) -> None:
-    sending = start_unanswered_send(peer, client, pool, io)
-    peer.ignored.clear()
-    client.producer.send(MESSAGE)
-    assert {thread for _, thread in io} == pool._threads
-    peer.take_down()
-    assert sending.exception(TIMEOUT).outcome_unknown
-
-
-def test_closing_ends_the_wait_of_the_sender_that_runs_the_loop(
-    io: list[Any], peer: QueuePeer, client: fila.Client, pool: ThreadPoolExecutor
-) -> None:
-    sending = start_unanswered_send(peer, client, pool, io)
-    client.close(0)
-    assert isinstance(sending.exception(TIMEOUT), tanda.ClosedError)
-
-
-def test_a_limit_ends_the_wait_of_the_sender_that_runs_the_loop(
-    io: list[Any], peer: QueuePeer, client: fila.Client, pool: ThreadPoolExecutor
-) -> None:
-    pool.submit(take_over, client.producer.send, io).result()
-    peer.ignored.add(Op.ENQUEUE)
-    error = pool.submit(client.producer._send_within, MESSAGE, 0.01, "late").exception(TIMEOUT)
-    assert str(error) == "late"
-    client.close(0)
-
-
-def test_the_background_thread_reconnects_after_a_sender_has_left(
-    io: list[Any], peer: QueuePeer, client: fila.Client, pool: ThreadPoolExecutor
-) -> None:
-    pool.submit(take_over, client.producer.send, io).result()
+    lead(client.consumer._portal, bool)
     peer.take_down()
     peer.is_up = True
     until(lambda: peer.connections == 2)
@@ -173,60 +106,30 @@ def test_an_endless_chain_of_callbacks_does_not_keep_a_caller(
     assert continued.wait(TIMEOUT)
 
 
-def test_a_callback_on_a_callers_thread_cannot_send(
-    client: fila.Client, pool: ThreadPoolExecutor
-) -> None:
+def test_code_in_a_turn_cannot_send(client: fila.Client, pool: ThreadPoolExecutor) -> None:
     def send() -> None:
-        with pytest.raises(RuntimeError, match="callback"):
+        with pytest.raises(RuntimeError, match="on the client's loop"):
             client.producer.send(MESSAGE)
 
     pool.submit(lead, client.consumer._portal, send).result(TIMEOUT)
 
 
-def test_a_thread_with_its_own_event_loop_can_send(
-    io: list[Any], client: fila.Client, pool: ThreadPoolExecutor
-) -> None:
+def test_a_thread_with_its_own_event_loop_can_send(client: fila.Client) -> None:
     async def send() -> None:
-        client.producer.send(MESSAGE)
+        assert client.producer.send(MESSAGE).id
         await asyncio.sleep(0)
 
-    pool.submit(take_over, client.producer.send, io).result()
-    pool.submit(asyncio.run, send()).result(TIMEOUT)
-
-
-@pytest.fixture
-def interrupts():
-    # A shell's background job ignores SIGINT.
-    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
-    yield
-    signal.signal(signal.SIGINT, previous)
-
-
-@pytest.mark.usefixtures("interrupts")
-def test_no_signal_handler_runs_inside_the_protocols_code(
-    io: list[Any], client: fila.Client, pool: ThreadPoolExecutor, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def receive(link: Link, data: bytes) -> None:
-        monkeypatch.undo()
-        signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
-        link._receive(data)
-
-    pool.submit(take_over, client.producer.send, io).result()
-    monkeypatch.setattr(Link, "_receive", receive)
-    with pytest.raises(KeyboardInterrupt):
-        client.producer.send(MESSAGE)
-        until(lambda: False)
-    session = client._backends.current().client._router.reconnector.session
-    client.producer.send(MESSAGE)
-    assert session.error is None
+    asyncio.run(send())
 
 
 def test_the_background_thread_does_all_io_without_epoll(
-    io: list[Any], peer: QueuePeer, pool: ThreadPoolExecutor, monkeypatch: pytest.MonkeyPatch
+    io: list[Any], peer: QueuePeer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(selectors, "DefaultSelector", selectors.SelectSelector)
+    peer._jobs += range(20)
     with fila.Client(peer.address) as client:
-        assert len(list(pool.map(client.producer.send, [MESSAGE] * 20))) == 20
+        client.consumer.work("jobs", lambda _: None)
+        until(lambda: len(peer.of(Op.ACK)) == 20)
     assert {thread.name for _, thread in io} == {"tanda"}
 
 

@@ -288,6 +288,7 @@ def test_a_signal_stops_all_workers_and_a_second_ends_the_grace_period(
         until(lambda: len(started) == 2)
         signal.pthread_kill(threading.main_thread().ident, number)
         until(lambda: len(peer.of(Op.CANCEL_CONSUME)) == 2)
+        time.sleep(0.5)  # An earlier signal would be a repeat.
         causes.extend(it.cancel_cause for it in started)
         signal.pthread_kill(threading.main_thread().ident, number)
 
@@ -374,12 +375,9 @@ def test_a_failed_worker_stops_the_others(run: Callable[..., None]) -> None:
 def test_a_process_that_a_handler_forks_can_be_terminated() -> None:
     program = """
 import os, signal
-from tanda.fila._run import _Group
+from tanda._signals import ExitOnSignals, StopSignals
 
-class Worker:
-    def stop(self, grace): pass
-
-with _Group([Worker()], Worker, None).stopping_on_signals(lambda stop: stop()):
+with ExitOnSignals(), StopSignals(print):
     if (child := os.fork()) == 0:
         signal.raise_signal(signal.SIGTERM)
         os._exit(0)

@@ -21,6 +21,7 @@ class Deployment:
         self.folder = folder
         self.queue = f"worker-{uuid4()}"
         self.environment = os.environ | {"QUEUE": self.queue}
+        self.environment.pop("PYTHONUNBUFFERED", None)
         self.jobs = tanda.Jobs()
         # An expired lease must not do the supervisor's work.
         self.jobs.management.ensure_queue(self.queue, {"visibility-timeout": 3_600_000})
@@ -36,11 +37,11 @@ class Deployment:
     def log(self) -> str:
         return (self.folder / "log").read_text()
 
-    def start(self, *arguments: str) -> None:
+    def start(self, *arguments: str, **options: Any) -> None:
         command = [sys.executable, "-m", "tanda", "worker", *arguments]
         with (self.folder / "log").open("w") as log:
-            options = {"cwd": self.folder, "env": self.environment, "stdout": log, "stderr": log}
-            self._started.append(subprocess.Popen(command, process_group=0, **options))
+            options |= {"cwd": self.folder, "env": self.environment, "stdout": log, "stderr": log}
+            self._started.append(subprocess.Popen(command, start_new_session=True, **options))
 
     def exit_status(self) -> int:
         return self.command.wait(TIMEOUT_S)

@@ -1,6 +1,5 @@
 """`python -m tanda worker MODULE:NAME`"""
 
-import signal
 import sys
 from argparse import ArgumentParser
 from functools import partial
@@ -9,6 +8,7 @@ from ._command.application import UsageError, import_jobs
 from ._command.options import Options, add_arguments
 from ._command.run import run
 from ._errors import TandaError
+from ._signals import ExitOnSignals
 
 
 def main() -> int:
@@ -24,15 +24,14 @@ def main() -> int:
     jobs = None
     try:
         options = Options.of(vars(arguments))
-        run(jobs := load(), load, options)
+        with ExitOnSignals() as signals:
+            run(jobs := load(), load, options, signals)
     except TandaError as error:
         is_usage = isinstance(error, UsageError)
         if jobs is None and not is_usage:
             raise  # An error in the module needs its traceback.
         print(f"error: {error}", file=sys.stderr)
         return 2 if is_usage else 1
-    except KeyboardInterrupt:
-        return 128 + signal.SIGINT
     return 0
 
 

@@ -23,7 +23,7 @@ class Backend[C: InnerClient, A, T]:
         try_submit: Callable[[A, Future[T]], bool] | None = None,
     ) -> None:
         self.client = client
-        self.portal = Portal()
+        self.portal = Portal(client._crash)
         self.pipeline = Pipeline(self.portal, submit, try_submit)
         self._has_connected = False
 

@@ -32,6 +32,15 @@ class ClosedError(TandaError):
     """The client is closed."""
 
 
+def crash_error(cause: BaseException) -> ClosedError:
+    error = ClosedError(
+        f"the client has stopped after an internal {type(cause).__name__}; create another client, "
+        "and report the traceback in the log as a bug"
+    )
+    error.__cause__ = cause
+    return error
+
+
 class ConnectionLostError(TandaError, ConnectionError):
     """A connection failed, was lost, or gave no reply in time."""
 

@@ -1,22 +1,22 @@
 """The result of a message that a blocking client has submitted."""
 
 import asyncio
-import logging
 import threading
 from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
 from math import inf
 from typing import Any
 
 from ._arguments import Duration, to_delay
+from ._callbacks import run_callback
 from ._errors import TandaError
-
-log = logging.getLogger("tanda")
 
 
 class Future[T]:
     """The waiting half of `concurrent.futures.Future`, which would double the cost of a message."""
 
-    __slots__ = ("_callbacks", "_done", "_error", "_pending", "_value")
+    __slots__ = ("_callbacks", "_done", "_error", "_value")
 
     _value: T
     _callbacks: list[Callable[[Future[T]], object]]
@@ -25,8 +25,6 @@ class Future[T]:
         self._callbacks = []
         self._done = False
         self._error: TandaError | None = None
-        self._pending = threading.Lock()
-        self._pending.acquire()
 
     def done(self) -> bool:
         """Return whether the result or the error is known."""
@@ -47,10 +45,8 @@ class Future[T]:
         return self._error
 
     def add_done_callback(self, callback: Callable[[Future[T]], object]) -> None:
-        """Call `callback` with this future: now if it is done, or else on the client's loop."""
-        self._callbacks.append(callback)
-        if self._done:
-            self._run_callbacks()
+        """Call `callback` with this future: now if it is done, or else on the callback thread."""
+        self._on_done(partial(run_callback, "the callback of a future", callback))
 
     def set_result(self, value: T) -> None:
         self._value = value
@@ -60,28 +56,35 @@ class Future[T]:
         self._error = error
         self._finish()
 
+    def _on_done(self, callback: Callable[[Future[T]], object]) -> None:
+        """Call `callback` on the thread that completes the future."""
+        self._callbacks.append(callback)
+        if self._done:
+            self._run_callbacks()
+
     def _wait(self, seconds: float) -> bool:
+        """Each waiter has its own lock, because an exception could leave a shared one locked."""
+        if self._done:
+            return True
+        (lock := threading.Lock()).acquire()
+        self._callbacks.append(wake := lambda _: lock.release())
         limit = -1 if seconds > threading.TIMEOUT_MAX else max(seconds, 0)
-        if not self._done and self._pending.acquire(timeout=limit):
-            self._pending.release()
+        if not (self._done or lock.acquire(timeout=limit)):
+            with suppress(ValueError):
+                self._callbacks.remove(wake)
         return self._done
 
     def _finish(self) -> None:
         self._done = True
-        self._pending.release()
-        if self._callbacks:
-            self._run_callbacks()
+        self._run_callbacks()
 
     def _run_callbacks(self) -> None:
-        while True:
+        while self._callbacks:
             try:
                 callback = self._callbacks.pop(0)  # Atomic, so two threads never share a callback.
             except IndexError:
                 return
-            try:
-                callback(self)
-            except Exception:
-                log.exception("the callback of a future failed")
+            callback(self)
 
 
 type AnyFuture[T] = asyncio.Future[T] | Future[T]

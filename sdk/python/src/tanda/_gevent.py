@@ -6,7 +6,7 @@ client's loop: Django would refuse their queries, and no second loop could start
 
 import asyncio
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from typing import Any
 
@@ -18,6 +18,13 @@ _Tracer = Callable[[str, tuple[object, object]], object]
 def is_patched() -> bool:
     monkey = sys.modules.get("gevent.monkey")
     return monkey is not None and bool(monkey.is_module_patched("threading"))
+
+
+def run_confined(coroutine: Coroutine[Any, Any, None]) -> None:
+    """`asyncio.run` with `confined_to_greenlet`."""
+    loop = asyncio.new_event_loop()
+    with confined_to_greenlet(loop):
+        asyncio.run(coroutine, loop_factory=lambda: loop)
 
 
 @contextmanager

@@ -1,8 +1,9 @@
-"""The event loop of a blocking client. A caller that waits for it can run it."""
+"""The event loop of a blocking client. A worker's idle thread can run it."""
 
 import asyncio
 import select
 import selectors
+import socket
 import threading
 from collections import deque
 from collections.abc import Callable
@@ -10,6 +11,7 @@ from math import inf
 from time import monotonic
 
 from ._gevent import is_patched
+from ._serial import SerialThread
 
 Callback = Callable[[], object]
 
@@ -19,32 +21,33 @@ _LONGEST_SLEEP = 3600
 
 
 class SharedLoop(asyncio.SelectorEventLoop):
-    """One thread at a time runs this loop: a waiting caller, or else the background thread.
+    """One thread at a time runs this loop: a worker's idle thread, or else the background thread.
 
-    A caller thereby writes its request and reads the reply without waking another thread.
-    Between callers, the background thread watches the loop's selector through a second epoll
-    instance, which each caller switches off for its turn.
+    A worker's thread thereby writes its ack and reads its next job without waking another thread.
+    Between their turns, the background thread watches the loop's selector through a second epoll
+    instance, which each turn switches off. The application's threads take no turn, because an
+    exception that is raised in them would interrupt the protocol's code.
     """
 
     # These attributes and `_run_once` are private to asyncio.
     _ready: deque[asyncio.Handle]
     _scheduled: list[asyncio.TimerHandle]
     _stopping: bool
-    _write_to_self: Callback
+    _csock: socket.socket | None
 
     def __init__(self) -> None:
         selector = selectors.DefaultSelector()  # gevent may replace this class after the import.
         self._poll = selector.select
         selector.select = self._select  # type: ignore[method-assign]
         super().__init__(selector)
+        self.callbacks = SerialThread("tanda-callbacks")
         self._deferred: deque[Callback] = deque()
         self._skips = 0
         self._is_napping = False
         self._turn = threading.Lock()
         self._turn.acquire()  # The background thread has the turn unless it stands by.
-        self._turn_ends_at = inf
         self._claim: Callback | None = None
-        """Holds once a caller that found the turn taken is served, and so may call again."""
+        """Holds once a thread that found the turn taken has work, and so will try again."""
         self._standby: select.epoll | None = None
         self._standby_ends_at = -inf
         if type(selector) is getattr(selectors, "EpollSelector", None) and not is_patched():
@@ -52,26 +55,23 @@ class SharedLoop(asyncio.SelectorEventLoop):
             self._standby = select.epoll()
             self._standby.register(self._selector_fd, select.EPOLLIN)
 
-    def run_here(self, callback: Callback, until: Callback, deadline: float) -> bool:
+    def run_here(self, callback: Callback, until: Callback) -> bool:
         """Run `callback` and then the loop on this thread, or return False without waiting.
 
-        The turn ends once `until` holds, the monotonic `deadline` has passed, or the loop stops.
+        The turn ends once `until` holds, or the loop stops.
         """
-        # A signal handler could raise an error, or call the client, in the middle of a callback.
-        is_main = threading.get_ident() == threading.main_thread().ident
-        if is_main or (standby := self._standby) is None or asyncio._get_running_loop():
+        if (standby := self._standby) is None:
             return False
         if not self._turn.acquire(False):
             self._claim = until
             return False
         try:
             asyncio._set_running_loop(self)
-            self._turn_ends_at = deadline
             callback()
             # Only now, because this call passes the GIL to threads that may post the same work.
             standby.modify(self._selector_fd, 0)
             self._run_deferred()
-            while not (until() or self._stopping or monotonic() >= deadline):
+            while not (until() or self._stopping):
                 self._iterate()
             # Waking the background thread costs more than the rest of a short chain.
             while self._ready and self._skips < _SKIPS_MAX:
@@ -101,11 +101,20 @@ class SharedLoop(asyncio.SelectorEventLoop):
             self._stand_by()
         self._iterate()
 
+    def _write_to_self(self) -> None:
+        """asyncio would swallow the `TimeoutError` that a caller's time limit raises here."""
+        try:
+            if wake_up := self._csock:
+                wake_up.send(b"\0")
+        except OSError as error:
+            if error.errno is None:
+                raise
+
     def _check_thread(self) -> None:
         """In its debug mode, asyncio would refuse every thread but the background thread."""
 
     def _stand_by(self) -> None:
-        """Leave the loop to the callers, until it has work that none of them does."""
+        """Leave the loop to the workers' threads, until it has work that none of them does."""
         assert self._standby
         self._standby_ends_at = due = self._due()
         self._turn.release()
@@ -117,7 +126,6 @@ class SharedLoop(asyncio.SelectorEventLoop):
 
     def _end_turn(self, standby: select.epoll) -> None:
         try:
-            self._turn_ends_at = inf
             asyncio._set_running_loop(None)
             if self._due() < self._standby_ends_at:
                 self._write_to_self()
@@ -139,10 +147,12 @@ class SharedLoop(asyncio.SelectorEventLoop):
 
     def _run_deferred(self) -> None:
         while self._deferred:
+            callback = self._deferred.popleft()
             try:
-                self._deferred.popleft()()
+                callback()
             except Exception as error:  # noqa: BLE001 - asyncio treats its callbacks the same way.
-                self.call_exception_handler({"message": "a callback failed", "exception": error})
+                context = {"message": "a callback failed", "exception": error, "handle": callback}
+                self.call_exception_handler(context)
 
     def _select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
         if self._deferred:
@@ -153,7 +163,7 @@ class SharedLoop(asyncio.SelectorEventLoop):
             self._skips += 1
             return []
         self._skips = 0
-        limit = _NAP if self._is_napping else min(self._turn_ends_at - monotonic(), _LONGEST_SLEEP)
+        limit = _NAP if self._is_napping else _LONGEST_SLEEP
         events = self._poll(limit if timeout is None or timeout > limit else timeout)
         self._is_napping = False
         return events

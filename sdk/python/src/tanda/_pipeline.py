@@ -8,9 +8,8 @@ from math import inf
 from time import monotonic
 from typing import Protocol
 
-from ._errors import ClosedError, ConnectionLostError, TandaError
+from ._errors import ClosedError, ConnectionLostError, TandaError, crash_error
 from ._future import Future, reject
-from ._loop import Callback
 from ._options import State
 from ._portal import Portal
 
@@ -22,6 +21,7 @@ class InnerClient(Protocol):
     def state(self) -> State: ...
     async def connect(self) -> object: ...
     async def close(self, timeout: float) -> None: ...
+    def _crash(self, cause: BaseException) -> None: ...
 
 
 class Pipeline[A, T]:
@@ -58,13 +58,13 @@ class Pipeline[A, T]:
     def send(self, item: A, future: Future[T], deadline: float = inf) -> None:
         """Submit an item, and wait until its `future` is done or the monotonic `deadline`.
 
-        KeyboardInterrupt withdraws the item, if it is unsent.
+        An exception in this thread withdraws the item, if it is unsent.
         """
         try:
             self._portal._refuse_callback()
             self._queue.append((item, future))
             if self._scheduled_at != self._flushes or self._portal.closed:
-                self._schedule(future.done, deadline)
+                self._schedule()
             future._wait(deadline - monotonic())
         except BaseException:
             self._portal.post(reject, future, TandaError("the caller was interrupted"))
@@ -91,10 +91,10 @@ class Pipeline[A, T]:
         await client.close(max(deadline - monotonic(), 0))
         await flushing
 
-    def _schedule(self, until: Callback | None = None, deadline: float = inf) -> None:
+    def _schedule(self) -> None:
         flushes = self._flushes
         try:
-            self._portal.call(self._on_scheduled, until, deadline)
+            self._portal.call(self._on_scheduled)
         except ClosedError as error:
             # Other threads may have queued items for this flush.
             self._fail_queued(error)
@@ -132,8 +132,8 @@ class Pipeline[A, T]:
     async def _flush(self) -> None:
         async with self._turn:
             self._flushes += 1
-            while self._queue:
-                item, future = self._queue.popleft()
+            while entry := self._pop():
+                item, future = entry
                 try:
                     await self._submit(item, future)
                 except ConnectionLostError as error:
@@ -144,3 +144,6 @@ class Pipeline[A, T]:
                 except asyncio.CancelledError:
                     # Only closing cancels this task. `submit` now fails the other items at once.
                     reject(future, ClosedError("the client is closed"))
+                except Exception as error:  # noqa: BLE001 - It fails the client.
+                    self._portal.on_crash(error)
+                    reject(future, crash_error(error))

@@ -2,13 +2,14 @@
 
 import asyncio
 import random
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from math import inf
 from time import monotonic
 from typing import Any
 
+from ._callbacks import run_callback
 from ._cancel import cancel_all
-from ._errors import ClosedError, ConnectionLostError, ServerError, TandaError
+from ._errors import ClosedError, ConnectionLostError, ServerError, TandaError, crash_error
 from ._fork import inherited_error, watch_forks
 from ._log import Log
 from ._options import Settings, State
@@ -40,6 +41,8 @@ class Reconnector[S: Session[Any]]:
         """Runs while calls use a new session, and returns whether the client is restored."""
         self.last_failure: TandaError | None = None
         """Why the client is reconnecting."""
+        self.on_crash: list[Callable[[TandaError], None]] = []
+        """Each fails the calls that one part of the client holds."""
         self.log = Log()
         self._dial = dial
         self._on_closed = on_closed
@@ -59,7 +62,7 @@ class Reconnector[S: Session[Any]]:
                 else:
                     watch_forks(self)
                     self.session = session
-                    self._task = asyncio.create_task(self._run(session), name="tanda-reconnect")
+                    self._task = self.spawn(self._run(session), "tanda-reconnect")
                     self._announce(State.CONNECTED)
         if self.error:
             raise self.error._copy()
@@ -88,9 +91,42 @@ class Reconnector[S: Session[Any]]:
                 raise ConnectionLostError(f"still reconnecting: {self.last_failure}") from None
         return session
 
+    def spawn[T](
+        self,
+        coroutine: Coroutine[Any, Any, T],
+        name: str,
+        on_crash: Callable[[TandaError], None] | None = None,
+    ) -> asyncio.Task[T]:
+        """Start a background task. If it raises an error, the client stops.
+
+        `on_crash` learns of any such stop during the task.
+        """
+        task = asyncio.create_task(coroutine, name=name)
+        task.add_done_callback(self._on_task_done)
+        if on_crash:
+            self.on_crash.append(on_crash)
+            task.add_done_callback(lambda _: self.on_crash.remove(on_crash))
+        return task
+
+    def crash(self, cause: BaseException) -> None:
+        """Stop after a bug, because calls would otherwise wait for work that nothing does."""
+        self.log.error("the client has stopped after an internal error", cause=cause)
+        if not self.error:
+            self._give_up(error := crash_error(cause))
+            if self._task:
+                self._task.cancel()
+            if self.session:
+                self.session.link.abort(error)
+            for callback in self.on_crash:
+                callback(error)
+
     async def stop(self) -> None:
         self._give_up(ClosedError("the client is closed"))
         await cancel_all([self._task])
+
+    def _on_task_done(self, task: asyncio.Task[Any]) -> None:
+        if not task.cancelled() and (error := task.exception()):
+            self.crash(error)
 
     def _on_fork(self) -> None:
         if self.replace and not self.error:
@@ -160,7 +196,4 @@ class Reconnector[S: Session[Any]]:
         self._wake_calls()
         previous, self.state = self.state, state
         if state != previous and self._settings.on_state:
-            try:
-                self._settings.on_state(state)
-            except Exception as error:  # noqa: BLE001
-                self.log.error("the on_state callback failed", cause=error)
+            run_callback("the on_state callback", self._settings.on_state, state)

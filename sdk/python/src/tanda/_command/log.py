@@ -1,12 +1,18 @@
 """The command's log. Unlike a client's, it has no rate limit, and includes the level INFO."""
 
+import io
 import logging
+import sys
 
-logger = logging.getLogger("tanda")
+from .._log import Log, logger
+
+log = Log(is_limited=False)
 
 
-def configure_log() -> None:
+def configure_output() -> None:
     """Call it after the application's import, whose own configuration takes precedence."""
+    if isinstance(sys.stdout, io.TextIOWrapper):  # A kill would lose the buffered lines.
+        sys.stdout.reconfigure(line_buffering=True)
     if logger.level == logging.NOTSET:
         logger.setLevel(min(logger.getEffectiveLevel(), logging.INFO))
     if not logger.hasHandlers():

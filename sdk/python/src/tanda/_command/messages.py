@@ -28,22 +28,29 @@ class Subscribed(NamedTuple):
 
 
 class Started(NamedTuple):
-    key: int
+    number: int
     run: Run
 
 
+class Cancelled(NamedTuple):
+    number: int
+    stack: str
+    """Where the coroutine was."""
+
+
 class Handled(NamedTuple):
-    key: int
+    number: int
 
 
 class Finished(NamedTuple):
-    key: int
+    number: int
 
 
 class Leaving(NamedTuple):
     """The process starts no more jobs, and exits after those that are running."""
 
     reason: str
+    grace: float
 
 
 class Failed(NamedTuple):
@@ -52,7 +59,7 @@ class Failed(NamedTuple):
     error: str
 
 
-type Report = Alive | Subscribed | Started | Handled | Finished | Leaving | Failed
+type Report = Alive | Subscribed | Started | Cancelled | Handled | Finished | Leaving | Failed
 
 
 def send(pipe: int, message: Stop | Report) -> None:

@@ -6,11 +6,14 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 from contextlib import ExitStack, suppress
+from typing import IO
 
 from .application import Load
 from .messages import Receiver, Report, Stop, send
 from .options import Options
+from .stacks import DUMP_AND_EXIT
 
 # The application may have changed `sys.path`, which the new interpreter needs for any import.
 _WORKER = (
@@ -42,10 +45,12 @@ class Process:
             workers_orders, self._orders = os.pipe()
             cleanup.callback(os.close, self._orders)
             workers_ends.callback(os.close, workers_orders)
+            self._dump = cleanup.enter_context(_dump_file())
+            files = workers_orders, workers_reports, self._dump.fileno()
             self._worker = subprocess.Popen(
                 [sys.executable, *_interpreter_flags(), "-c", _WORKER],
                 stdin=subprocess.PIPE,
-                pass_fds=(workers_orders, workers_reports),
+                pass_fds=files,
                 process_group=self._group,
             )
             self._cleanup = cleanup.pop_all()
@@ -54,17 +59,30 @@ class Process:
         assert self._worker.stdin
         with suppress(BrokenPipeError), self._worker.stdin as stdin:  # `poll` reports a death.
             pickle.dump((sys.path, sys.argv), stdin)
-            pickle.dump((load, options, workers_orders, workers_reports), stdin)
+            pickle.dump((load, options, *files), stdin)
 
     def poll(self) -> int | None:
         """Return the exit status, or the negated signal, once the worker has ended."""
         return self._worker.poll()
+
+    def is_stopped(self) -> bool:
+        with suppress(ChildProcessError):
+            return bool(os.waitid(os.P_PID, self.pid, os.WSTOPPED | os.WNOHANG | os.WNOWAIT))
+        return False
 
     def send(self, order: Stop) -> None:
         send(self._orders, order)
 
     def terminate(self) -> None:
         self._worker.terminate()
+
+    def dump_and_exit(self) -> None:
+        """The process writes the stacks of its threads, and dies."""
+        self._worker.send_signal(DUMP_AND_EXIT)
+
+    def read_dump(self) -> str:
+        self._dump.seek(0)
+        return self._dump.read().decode("ascii")
 
     def kill(self) -> None:
         self._worker.kill()  # A handler may have moved it to another group.
@@ -76,6 +94,13 @@ class Process:
         self.kill()
         self._worker.wait()
         self._cleanup.close()
+
+
+def _dump_file() -> IO[bytes]:
+    """A container may have no writable directory."""
+    if hasattr(os, "memfd_create"):
+        return open(os.memfd_create("tanda-stacks"), "r+b")
+    return tempfile.TemporaryFile()
 
 
 def _guard_command() -> list[str]:

@@ -1,22 +1,19 @@
 """Keeps the worker processes running, and settles the jobs of those that die."""
 
 import asyncio
-from collections.abc import Iterable
 from dataclasses import dataclass
+from math import inf
 from time import monotonic
-from typing import Any, cast
+from typing import Any
 
 from .._errors import TandaError
-from ..fila import AsyncClient
-from ..fila._observer import Run
-from ..fila._orphans import Orphans
-from ..fila._owner import OwnerId
-from ..fila._run import _Group
+from .._signals import StopSignals
 from .application import Load
 from .child import Child
-from .log import logger
+from .log import log
 from .options import Options
 from .process import Process
+from .settlement import Settlement
 
 # Reading the reports at intervals saves several wake-ups for each job. The short interval keeps
 # the pipe of a busy process from filling.
@@ -36,11 +33,14 @@ class _Slot:
     def back_off(self, cause: str) -> None:
         self.delay = min(max(2 * self.delay, _FIRST_DELAY), _LONGEST_DELAY)
         self.start_at = monotonic() + self.delay
-        logger.error("%s; another starts in %g s", cause, self.delay)
+        log.error("%s; another starts in %s s", cause, f"{self.delay:g}")
 
 
 class Supervisor:
-    def __init__(self, load: Load, options: Options, client_arguments: dict[str, Any]) -> None:
+    def __init__(
+        self, load: Load, options: Options, queues: int, client_arguments: dict[str, Any]
+    ) -> None:
+        self._places = queues * options.concurrency
         self._load = load
         self._options = options
         self._client_arguments = client_arguments
@@ -49,13 +49,13 @@ class Supervisor:
         """It includes the processes that have left their slots, and still finish jobs."""
         self._settling: set[asyncio.Task[None]] = set()
         self._has_started = self._is_stopping = self._is_full = False
+        self._grace_ends_at = inf
         self._error: str | None = None
 
     async def run(self) -> None:
         """Return after a signal, once all processes have ended. Raise the error of a worker."""
-        group = _Group([cast(Any, self)], Supervisor, None)
         try:
-            with group.stopping_on_signals(asyncio.get_running_loop().call_soon_threadsafe):
+            async with StopSignals(self._stop):
                 while not self._is_stopping or self._children or self._settling:
                     self._fill_slots()
                     reports = max(map(self._check, list(self._children)), default=0)
@@ -66,12 +66,12 @@ class Supervisor:
         if self._error:
             raise TandaError(self._error)
 
-    def stop(self, grace: float | None = None) -> None:
-        if self._is_stopping and grace is None:
-            return
+    def _stop(self, grace: float | None = None) -> None:
+        grace = self._options.grace if grace is None else grace
         self._is_stopping = True
+        self._grace_ends_at = min(self._grace_ends_at, monotonic() + grace)
         for child in self._children:
-            child.stop(self._options.grace if grace is None else grace)
+            child.stop(grace)
 
     def _fill_slots(self) -> None:
         for slot in self._slots:
@@ -85,22 +85,23 @@ class Supervisor:
         was_full, self._is_full = self._is_full, len(self._children) >= 2 * len(self._slots)
         if self._is_full:
             if not was_full:
-                text = "%d processes are running, so the next one starts when one of them has ended"
-                logger.warning(text, len(self._children))
+                text = "%s processes are running, so the next one starts when one of them has ended"
+                log.warning(text, len(self._children))
             return
         try:
-            slot.child = Child(Process(self._load, self._options), self._options.grace)
+            process = Process(self._load, self._options)
         except OSError as error:
             self._on_crash(slot, f"a worker process could not start: {error}")
         else:
+            slot.child = Child(process, self._options.grace, self._places)
             self._children.append(slot.child)
-            logger.info("started the process %d", slot.child.process.pid)
+            log.info("started the process %s", process.pid)
 
     def _check(self, child: Child) -> int:
         """Return the number of reports."""
         status = child.process.poll()  # It comes first, so that no report of a dead child is lost.
         reports = child.receive()
-        self._has_started |= child.is_ready
+        self._has_started |= child.has_worked
         if child.error:
             self._fail(child.error)
         if status is None:
@@ -111,6 +112,7 @@ class Supervisor:
 
     def _on_end(self, child: Child, status: int) -> None:
         self._children.remove(child)
+        child.log_stacks()
         child.process.close()
         if slot := next((it for it in self._slots if it.child is child), None):
             slot.child = None
@@ -118,38 +120,23 @@ class Supervisor:
                 slot.delay = 0
         if child.has_crashed(status):
             self._on_crash(slot, child.describe_end(status))
-        if child.is_ready and not child.has_exited_cleanly(status):
-            settling = self._settle(
-                child.process.pid, child.failures(status), child.owners.values()
+        if not child.has_exited_cleanly(status):
+            settlement = Settlement(child.process.pid, child.failures(status), child.owners)
+            settling = settlement.run(
+                self._client_arguments, lambda: monotonic() < self._grace_ends_at
             )
             self._settling.add(task := asyncio.create_task(settling))
             task.add_done_callback(self._settling.discard)
 
     def _on_crash(self, slot: _Slot | None, cause: str) -> None:
         if self._is_stopping or slot is None:
-            logger.error("%s", cause)
+            log.error("%s", cause)
         elif self._has_started:
             slot.back_off(cause)
         else:
             self._fail(cause)
 
     def _fail(self, error: str) -> None:
-        self._error = self._error or error
-        self.stop()
-
-    async def _settle(
-        self, pid: int, failures: list[tuple[Run, str]], owners: Iterable[tuple[str, OwnerId]]
-    ) -> None:
-        if not failures and not owners:
-            return
-        try:
-            async with AsyncClient(**self._client_arguments) as client:
-                orphans = Orphans(client)
-                # A failed job must not be requeued, so an error here ends the whole call.
-                for run, error in failures:
-                    await orphans.fail(run, error)
-                for queue, owner in owners:
-                    await orphans.requeue_all(queue, owner)
-        except TandaError as error:
-            text = "the leases of the process %d will expire, which uses their attempts: %s"
-            logger.warning(text, pid, error)
+        if not self._error:
+            self._error = error
+            self._stop()

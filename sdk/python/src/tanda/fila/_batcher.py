@@ -102,6 +102,7 @@ class Batcher[T]:
         self._task: asyncio.Task[None] | None = None
         """Runs only while items wait for a connection, a retry or earlier batches."""
         self.window = Window(router.settings.max_in_flight)
+        router.reconnector.on_crash.append(self._fail_waiting)
 
     async def submit(
         self,
@@ -177,7 +178,7 @@ class Batcher[T]:
         self._scheduled = False
         self._dispatch_now()
         if self._waiting and self._task is None:
-            self._task = asyncio.create_task(self._run(), name="tanda-batcher")
+            self._task = self._router.reconnector.spawn(self._run(), "tanda-batcher")
 
     def _dispatch_now(self) -> None:
         is_due = self._waiting and self._task is None and self._resume_at is None

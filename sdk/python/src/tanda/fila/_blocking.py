@@ -43,9 +43,9 @@ _Backend = Backend[AsyncClient, Item, Receipt]
 class Client:
     """A connected, thread-safe Fila client. Leaving its `with` block closes it.
 
-    A background thread does the I/O unless a waiting caller does, so keepalives and lease renewals
-    continue while the application is busy. In a forked child, the first call opens another
-    connection. The arguments are those of `AsyncClient`.
+    A background thread does the I/O, so keepalives and lease renewals continue while the
+    application is busy. In a forked child, the first call opens another connection. The
+    arguments are those of `AsyncClient`.
     """
 
     def __init__(

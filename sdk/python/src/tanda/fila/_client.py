@@ -102,6 +102,9 @@ class AsyncClient:
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
+    def _crash(self, cause: BaseException) -> None:
+        self._router.reconnector.crash(cause)
+
     def _replace_parts(self) -> Reconnector[FilaSession]:
         # The application may have stored a part, so each one keeps its identity.
         parts = self.producer, self.consumer, self.admin

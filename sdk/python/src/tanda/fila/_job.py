@@ -1,6 +1,7 @@
 """One run of a handler: its lease, its time limit and its settlement."""
 
 import asyncio
+from collections.abc import Coroutine
 from contextlib import suppress
 from dataclasses import dataclass, field
 from math import inf
@@ -8,10 +9,10 @@ from time import monotonic
 from typing import TYPE_CHECKING, Any, Protocol
 
 from .._errors import TandaError
+from .._frames import clear_frames
 from .._future import resolve
 from .._log import Log
 from ._delivery import AsyncDelivery, CancelCause
-from ._frames import clear_frames
 from ._observer import Observer, Run
 from ._plan import Plan
 from ._subscription import AsyncSubscription
@@ -78,6 +79,9 @@ class Job:
         """Done once the handler has ended or, unless the job is unique, has timed out."""
         self.span: ProcessSpan | None = None
         self._error: BaseException | None = None
+        self._is_logged = False
+        self.coroutine: Coroutine[Any, Any, None] | None = None
+        """The handler of an asyncio worker, while it runs."""
         self._ack: asyncio.Future[None] | None = None
         self._completion: asyncio.Future[None] | None = None
         self._started_at: float | None = None
@@ -107,7 +111,7 @@ class Job:
         The future is done once the message is settled or lost, and the handler has ended.
         """
         if self._completion is None:
-            self._completion = self._loop.create_task(self._run(), name="tanda-job")
+            self._completion = self.source._router.reconnector.spawn(self._run(), "tanda-job")
             self._completion.add_done_callback(self._on_finished)
             self._start_time_limit()
         return self._completion
@@ -117,6 +121,8 @@ class Job:
         earlier = self.delivery.cancel_cause
         if (earlier is None or cause == "shutdown") and not self.handler.done():
             self.delivery.cancel_cause = earlier or cause
+            if self._context.observer and self.has_started:
+                self._context.observer.on_cancel(id(self), cause, self.coroutine)
             self.handler.cancel()
 
     async def confirm_lease(self) -> bool:
@@ -141,6 +147,7 @@ class Job:
         return True
 
     def end(self, error: BaseException | None) -> None:
+        self.coroutine = None
         if self.span:
             self.span.end(self.delivery.cancel_cause, error)
         if self._context.observer:
@@ -225,8 +232,8 @@ class Job:
         self.supervise()
 
     def _free_error(self, _: object) -> None:
-        """The middleware and the log have reported the error by now."""
-        if self._error is not None:
+        """The middleware has seen the error by now. The log frees an error that it reports."""
+        if self._error is not None and not self._is_logged:
             clear_frames(self._error)
 
     def _renewal_delay(self) -> float:
@@ -283,6 +290,7 @@ class Job:
                 context.log.warning("the shutdown cancelled the handler of %s", self)
         elif error is not None:
             context.log.error("the handler failed on %s", self, cause=error)
+            self._is_logged = error is self._error
         if delivery._settled:
             return
         if cause == "shutdown" or (

@@ -1,9 +1,11 @@
 """What a worker reports, so that another process can settle its jobs after its death."""
 
+from collections.abc import Coroutine
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Any, Protocol
 from uuid import UUID
 
+from ._delivery import CancelCause
 from ._owner import OwnerId
 from ._retries import Retries
 
@@ -33,7 +35,15 @@ class Observer(Protocol):
         """The broker may now lease jobs to `owner`."""
 
     def on_start(self, key: int, run: Run) -> bool:
-        """Return whether the handler may run. Otherwise, the worker requeues the job."""
+        """Return whether the handler may run. Otherwise, the worker requeues the job.
+
+        An asyncio worker calls this in the handler's task.
+        """
+
+    def on_cancel(
+        self, key: int, cause: CancelCause, coroutine: Coroutine[Any, Any, None] | None
+    ) -> None:
+        """The worker is about to cancel the handler, which is `coroutine` or runs on a thread."""
 
     def on_handled(self, key: int) -> None:
         """The handler has ended."""

@@ -98,6 +98,7 @@ class Router:
         self._pool = Pool(api_key, keepalive, settings)
         self.settings = settings
         self.reconnector = Reconnector(self._reconnect, settings)
+        self.reconnector.on_crash.append(self._pool.abort)
         self._default = seeds[0]
         """The address for requests whose leader is unknown."""
         self._leaders: dict[str, str] = {}
@@ -217,7 +218,7 @@ class Router:
         elif self._pool.live(self._default) in (session, None):
             is_idle = self._failover is None or self._failover.done()
             if is_idle and not self.reconnector.error:
-                self._failover = asyncio.create_task(self._fail_over(session))
+                self._failover = self.reconnector.spawn(self._fail_over(session), "tanda-failover")
 
     def write_through(self) -> None:
         self._pool.write_through()
@@ -268,7 +269,7 @@ class Router:
         dial = self._dials.get(address)
         if dial is None or dial.done():
             self._dialled_at[address] = monotonic()
-            dial = self._dials[address] = asyncio.create_task(self._dial(address))
+            dial = self._dials[address] = self.reconnector.spawn(self._dial(address), "tanda-dial")
         return dial
 
     async def _dial(self, address: str) -> FilaSession | TandaError:

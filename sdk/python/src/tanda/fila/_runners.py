@@ -6,9 +6,9 @@ from collections.abc import Awaitable, Callable
 from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
+from .._frames import clear_frames
 from .._loop import deferrer
 from ._delivery import AsyncDelivery
-from ._frames import clear_frames
 from ._handler import run_async, run_blocking
 from ._job import Job
 from ._pacer import Pacer
@@ -39,7 +39,8 @@ class TaskRunner:
                 return False
             try:
                 with job.span.current() if job.span else nullcontext():
-                    await self._pacer.run(run_async(self._handler, job.delivery))
+                    job.coroutine = run_async(self._handler, job.delivery)
+                    await self._pacer.run(job.coroutine)
             except BaseException as error:
                 job.end(error)
                 raise
@@ -127,7 +128,8 @@ class _ThreadRun(asyncio.Future[bool]):
         if self._job.delivery._lease.is_held_by_both_clocks:
             self._begin(is_held=True)
         else:
-            self._confirming = asyncio.create_task(self._confirm(), name="tanda-renewal")
+            reconnector = self._job.source._router.reconnector
+            self._confirming = reconnector.spawn(self._confirm(), "tanda-renewal")
 
     def on_ended(self, error: Exception | None) -> None:
         if error is not None and self._is_cancelling:

@@ -97,7 +97,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
 
     async def _open(self, on_end: Callable[[AsyncSubscription], None]) -> None:
         await self._subscribe()
-        self._task = asyncio.create_task(self._run(), name="tanda-subscription")
+        self._task = self._router.reconnector.spawn(self._run(), "tanda-subscription", self._end)
         self._task.add_done_callback(lambda _: on_end(self))
 
     async def _run(self) -> None:

@@ -18,7 +18,7 @@ from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapProp
 
 from .. import __version__
 from .._arguments import to_key
-from .._future import AnyFuture
+from .._future import AnyFuture, Future
 from ._delivery import Envelope
 from ._message import Message
 from ._producer import Receipt
@@ -70,7 +70,10 @@ class SendSpan:
         self.message = message
 
     def end_with[F: AnyFuture[Receipt]](self, future: F) -> F:
-        future.add_done_callback(self._on_done)
+        if isinstance(future, Future):  # The span ends before the send returns.
+            future._on_done(self._on_done)
+        else:
+            future.add_done_callback(self._on_done)
         return future
 
     def __enter__(self) -> Self:

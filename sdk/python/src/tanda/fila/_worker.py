@@ -51,7 +51,8 @@ class AsyncWorker:
         self._receive_scheduled = self._is_saturated = False
         # The tasks of handlers inherit the context variables of the worker's creator.
         self._receive_in_context = partial(copy_context().run, self._receive)
-        self._task = asyncio.create_task(self._run(), name="tanda-worker")
+        reconnector = subscription._router.reconnector
+        self._task = reconnector.spawn(self._run(), "tanda-worker", self._on_crash)
 
     def stop(self, grace: Duration | None = None) -> None:
         """Begin a graceful shutdown; `wait` returns when it is complete.
@@ -143,6 +144,10 @@ class AsyncWorker:
                 self._fail(subscription._error)
             # A callback may have posted a stop with another grace period.
             asyncio.get_running_loop().call_soon(self.stop)
+
+    def _on_crash(self, error: TandaError) -> None:
+        self._fail(error)
+        self.stop()
 
     def _fail(self, error: TandaError) -> None:
         self._error = error

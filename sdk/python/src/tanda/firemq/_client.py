@@ -352,6 +352,9 @@ class AsyncClient:
         if deleted or (unused and self._topology.queues.get(queue, {}).get("auto_delete")):
             self._topology.forget_queue(queue)
 
+    def _crash(self, cause: BaseException) -> None:
+        self._reconnector.crash(cause)
+
     def _on_closed(self, error: TandaError) -> None:
         for subscription in self._subscriptions:
             subscription._end(error)

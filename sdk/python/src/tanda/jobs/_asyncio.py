@@ -4,12 +4,12 @@ import asyncio
 import ssl
 import weakref
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Any, Concatenate, Self, Unpack, cast
+from typing import Concatenate, Self, Unpack
 
 from .._arguments import Duration, Key
 from .._token import TokenCallback
 from ..fila import Message
-from ..fila._run import _Group
+from ..fila._run import Group, run_async_group
 from ..management import AsyncManagement, JobBatch
 from ._batch import Batch, with_batch_tenant
 from ._control import JobState, StoredJob
@@ -116,15 +116,13 @@ class AsyncJobs(Registry):
 
     async def run(self, **options: Unpack[WorkerOptions]) -> None:
         """See `Jobs.run`. Cancelling the call stops the worker without waiting for it."""
-        worker = self.start(**options)
-        group = _Group([cast(Any, worker)], AsyncWorker, None)
-        with group.stopping_on_signals(asyncio.get_running_loop().call_soon_threadsafe):
-            await group.wait_async()
-        await worker.wait()
+        await run_async_group(Group([self.start(**options)]))
 
     def start(self, **options: Unpack[WorkerOptions]) -> AsyncWorker:
         """See `Jobs.start`. The call needs a running event loop."""
-        self._workers.add(worker := AsyncWorker(self._sender, *self._worker_arguments(options)))
+        arguments = self._worker_arguments(options)
+        self._prepare_process()
+        self._workers.add(worker := AsyncWorker(self._sender, *arguments))
         return worker
 
     async def close(self, timeout: Duration = 10) -> None:

@@ -4,11 +4,11 @@ import inspect
 import ssl
 import weakref
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Concatenate, Self, Unpack, cast
+from typing import Concatenate, Self, Unpack
 
 from .._arguments import Duration, Key, invalid
 from ..fila import Message, Receipt
-from ..fila._run import _Group
+from ..fila._run import Group, run_group
 from ..management import JobBatch, Management
 from ._batch import Batch, with_batch_tenant
 from ._control import JobState, StoredJob
@@ -160,16 +160,12 @@ class Jobs(Registry):
         return self._control.set_schedules(declared)
 
     def run(self, **options: Unpack[WorkerOptions]) -> None:
-        """Run jobs until SIGTERM or SIGINT; see `tanda.jobs.WorkerOptions`.
+        """Run jobs until a signal; see `tanda.jobs.WorkerOptions` and `fila.run_workers`.
 
-        A second signal ends the grace period. Only the main thread can call this method.
+        Only the main thread can call this method.
         """
         worker = self._create_worker(options)
-        group = _Group([cast(Any, worker)], Worker, None)
-        with group.stopping_on_signals(lambda stop: stop()):
-            worker._thread.start()
-            group.wait()
-        worker.wait()
+        run_group(Group([worker]), worker._thread.start)
 
     def start(self, **options: Unpack[WorkerOptions]) -> Worker:
         """Like `run`, but return at once. The worker runs until its `stop`."""
@@ -196,7 +192,9 @@ class Jobs(Registry):
         self.close()
 
     def _create_worker(self, options: WorkerOptions) -> Worker:
-        self._workers.add(worker := Worker(self._sender, *self._worker_arguments(options)))
+        arguments = self._worker_arguments(options)
+        self._prepare_process()
+        self._workers.add(worker := Worker(self._sender, *arguments))
         return worker
 
     def _send(self, message: Message, rule: TenantRule) -> Sent:

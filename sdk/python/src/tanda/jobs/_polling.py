@@ -10,7 +10,7 @@ from .._arguments import Duration, to_timeout
 from .._errors import TandaError
 from ..management._client import poll_delays
 from ._control import JobState
-from ._shared import SharedCalls
+from ._shared import SharedCalls, result_of
 
 _PENDING = "waiting", "running"
 
@@ -28,13 +28,13 @@ class Polling:
         # A request runs on its own thread, so that a silent broker does not prolong the wait.
         requests: SharedCalls[JobState] = SharedCalls()
         while remaining := self._remaining():
+            if not (request := requests.start(status))._wait(remaining):
+                break
             try:
-                if self._is_final(state := requests.start(status).result(remaining)):
+                if self._is_final(state := result_of(request)):
                     return state
             except TandaError as error:
                 self._on_error(error)
-            except TimeoutError:
-                break
             time.sleep(min(next(self._delays), self._remaining()))
         raise self._overdue()
 

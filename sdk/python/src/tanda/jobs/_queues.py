@@ -158,6 +158,8 @@ class Queues:
 
     def _create(self, queue: str) -> None:
         self._cache.pop(queue, None)
+        if (source := queue.removesuffix(".dlq")) != queue:
+            return self._create_source(source, queue)
         settings = _NEW_QUEUE | (_UNIQUE if queue in self.with_unique else {})
         path = f"{self._management._path(queue)}/settings"
         try:
@@ -169,6 +171,14 @@ class Queues:
                 raise ManagementError(f"{text}; {advice}", error.status, error.code) from error
             if error.code != "queue_exists":
                 raise
+
+    def _create_source(self, source: str, queue: str) -> None:
+        """The broker creates a dead-letter queue only together with its source."""
+        if self.ensure(source, monotonic()).dead_letter_queue != queue:
+            raise InvalidArgumentError(
+                f"the queue {source!r} has no dead-letter queue {queue!r}; run "
+                f"`tanda queue update {source} --dead-letter-queue true`"
+            )
 
     def _note(self, message: Message) -> None:
         """An outbox's relay sends messages whose definitions it does not know."""

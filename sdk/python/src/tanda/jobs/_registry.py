@@ -1,6 +1,8 @@
 """The definitions and the middleware of a `Jobs` or an `AsyncJobs`."""
 
-from collections.abc import Iterable
+import inspect
+import os
+from collections.abc import Callable, Iterable
 from contextvars import ContextVar
 from typing import Any
 from uuid import UUID
@@ -68,6 +70,24 @@ class Registry:
                 raise invalid("a middleware", it, "pass an instance of tanda.jobs.Middleware")
         self._chain = SendChain(self._middleware)
         self._runs = TenantRuns()
+        self._on_worker_start: dict[Callable[[], object], int | None] = {}
+        """For each function, the process in which it has run."""
+
+    def on_worker_start[F: Callable[[], object]](self, function: F) -> F:
+        """Decorate a function that runs once in each process, before its first worker starts.
+
+        A process that only sends, and the supervisor of the worker command, never call it.
+        """
+        if not callable(function) or inspect.iscoroutinefunction(function):
+            raise invalid("the function", function, "pass a plain function without parameters")
+        self._on_worker_start.setdefault(function)
+        return function
+
+    def _prepare_process(self) -> None:
+        for function, pid in list(self._on_worker_start.items()):
+            if pid != os.getpid():
+                function()
+                self._on_worker_start[function] = os.getpid()
 
     def _add(self, spec: Spec) -> Spec:
         for name in spec.names:

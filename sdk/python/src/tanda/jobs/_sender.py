@@ -3,7 +3,6 @@
 import asyncio
 import os
 from collections.abc import Callable
-from concurrent.futures import Future
 from dataclasses import replace
 from functools import partial
 from time import monotonic
@@ -18,7 +17,7 @@ from ..fila import AsyncClient, Client, Message, Receipt
 from ..management import AsyncManagement, JobBatch, Management
 from ._batch import Batch
 from ._queues import Queues, is_missing_queue
-from ._shared import SharedCalls
+from ._shared import Outcome, SharedCalls
 from ._wait import Wait
 
 _CONNECTING, _SENDING = "the connection attempt", "the send"
@@ -93,9 +92,9 @@ class Sender(_BaseSender):
         return self._management.send_job_batch(client.producer, **arguments)
 
     def close(self, timeout: Duration) -> None:
-        def close_late(connected: Future[Client]) -> None:
-            if not connected.exception():
-                connected.result().close(0)
+        def close_late(connected: Outcome[Client]) -> None:
+            if isinstance(client := connected.result(), Client):
+                client.close(0)
 
         connecting = self._connecting.running()
         if client := self._clients.get(os.getpid()):

@@ -3,11 +3,12 @@
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from concurrent.futures import Future
+from math import inf
 from time import monotonic
 
 from .._errors import ConnectionLostError, TandaError
 from .._options import Settings
+from ._shared import Outcome, result_of
 
 _FIRST_DELAY, _LONGEST_DELAY = 0.05, 0.5
 
@@ -35,15 +36,11 @@ class Wait:
     def overdue(self, step: str) -> str:
         return f"{step} has not finished within reconnect_wait ({self.limit} s)"
 
-    def result[T](self, future: Future[T], step: str) -> T:
+    def result[T](self, future: Outcome[T], step: str) -> T:
         """Wait for a step that other callers may share."""
-        try:
-            error = future.exception(self.limit and self.remaining)
-        except TimeoutError:
-            raise ConnectionLostError(self.overdue(step)) from None
-        if isinstance(error, TandaError):
-            raise error._copy().with_traceback(error.__traceback__)
-        return future.result()
+        if not future._wait(self.remaining if self.limit else inf):
+            raise ConnectionLostError(self.overdue(step))
+        return result_of(future)
 
     def repeat[T](self, step: Callable[[], T]) -> T:
         while True:

@@ -11,11 +11,17 @@ from django.utils.module_loading import autodiscover_modules
 from tanda import Jobs, TandaError
 from tanda._command.options import Options, add_arguments
 from tanda._command.run import run
+from tanda._signals import ExitOnSignals
 from tanda.django._backend import TandaBackend
 
 
 class Command(BaseCommand):
     help = "Runs the tasks in each installed app's module `tasks`, until SIGTERM or SIGINT."
+    _signals: ExitOnSignals | None = None
+
+    def run_from_argv(self, argv: list[str]) -> None:
+        with ExitOnSignals() as self._signals:  # The checks and the tasks' imports come next.
+            super().run_from_argv(argv)
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--backend", default="default", help="the alias in TASKS")
@@ -28,7 +34,7 @@ class Command(BaseCommand):
             options = Options.of(arguments)
             load = partial(_load, alias, options, run_checks=not arguments["skip_checks"])
             backend._define_all(options.queue or ())
-            run(backend.jobs, load, options)
+            run(backend.jobs, load, options, self._signals)
         except TandaError as error:
             raise CommandError(error) from error
 
