@@ -1,8 +1,8 @@
-"""Named jobs: no send stores a job in a queue that would delete it after a failure."""
+"""Named jobs: a queue must keep its failed jobs, and a worker can run those dead letters."""
 
 import pytest
 
-from suite.checks import has
+from suite.checks import has, until
 from suite.jobs import url_of
 
 
@@ -51,3 +51,39 @@ def test_a_worker_still_runs_the_stored_jobs(jobs, broker, classic):
     jobs.send("a")
     broker.api(f"tanda/queues/{classic}/settings", "PATCH", {"expect-drops": False})
     has(jobs.start("a").run(), name="a")
+
+
+@pytest.mark.parametrize("names", [["dead"], ["dead", "live"], ["live", "dead"]], ids="-".join)
+def test_a_worker_of_a_dead_letter_queue_creates_its_source(jobs, broker, name, names):
+    jobs.define("live", name, unique=True)
+    jobs.define("dead", f"{name}.dlq", former_names=["live"])
+    worker = jobs.start(*names)
+    until(lambda: broker.exists("queues", f"{name}.dlq"), "the worker creates the queues")
+    created = broker.api(f"tanda/queues/{name}/job-settings")
+    has(created, max_attempts=35, unique_header="tanda-unique", dead_letter_queue=f"{name}.dlq")
+    live = worker if "live" in names else jobs.start("live")
+    jobs.send("live", "failing")
+    live.run(error="invalid", permanent=True)
+    has(worker.run()["args"], text="failing")
+    broker.wait_for(f"{name}.dlq", depth=0, in_flight=0)
+
+
+@pytest.mark.parametrize("grant", ["admin", "consume"])
+def test_a_source_without_a_dead_letter_queue_fails_the_worker(open_jobs, broker, classic, grant):
+    grants = [{"kind": it, "pattern": f"{classic}*"} for it in {grant, "consume"}]
+    key = broker.api("tanda/keys", "POST", {"name": classic, "grants": grants})["key"]
+    jobs = open_jobs(url_of(broker), api_key=key)
+    jobs.define("a", f"{classic}.dlq")
+    message = jobs.start("a").failure()
+    assert f'the queue "{classic}" exists, but has no dead-letter queue "{classic}.dlq"' in message
+    assert f"tanda queue update {classic} --dead-letter-queue true" in message
+
+
+def test_a_worker_that_may_not_create_the_source_names_it(open_jobs, broker, name):
+    grants = [{"kind": "consume", "pattern": f"{name}.dlq"}]
+    key = broker.api("tanda/keys", "POST", {"name": name, "grants": grants})["key"]
+    jobs = open_jobs(url_of(broker), api_key=key)
+    jobs.define("a", f"{name}.dlq")
+    message = jobs.start("a").failure()
+    assert "needs the grant admin" in message
+    assert f'"{name}"' in message

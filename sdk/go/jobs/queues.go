@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,21 +36,41 @@ type cachedSettings struct {
 	expires time.Time
 }
 
-// ensure calls use, and once more after it has created the queue if that was missing.
+// ensure calls use, and once more after it has created the queue if that was missing. The broker
+// creates NAME.dlq only together with its source NAME, so for such a queue it ensures the source.
 func (q *queues) ensure(ctx context.Context, queue string, use func() error) error {
 	err := use()
-	if !errors.Is(err, fila.QueueNotFound) && !errors.Is(err, manage.QueueNotFound) {
+	if !isMissing(err) {
 		return err
 	}
 	q.cache.Delete(queue)
-	err = outlast(ctx, tanda.Retryable, func() error { return q.create(ctx, queue) })
+	source, hasSource := strings.CutSuffix(queue, ".dlq")
+	if hasSource {
+		err = q.ensure(ctx, source, func() error {
+			_, err := q.readForSend(ctx, source)
+			return err
+		})
+	} else {
+		err = outlast(ctx, tanda.Retryable, func() error { return q.create(ctx, queue) })
+	}
 	if isRefusedLogin(err) {
 		return fmt.Errorf("the queue %q is missing, and creating it needs the grant admin; "+
-			"add that grant, or create the queue first: %w", queue, err)
+			"add that grant, or create %q first: %w", queue, source, err)
 	} else if err != nil {
 		return fmt.Errorf("the queue %q is missing, and creating it failed: %w", queue, unsent{err})
 	}
-	return use()
+	q.reading.Forget(queue) // A read that began before the creation may not find the queue.
+	if err = use(); hasSource && isMissing(err) {
+		return fmt.Errorf("the queue %q exists, but has no dead-letter queue %q; "+
+			"run `tanda queue update %[1]s --dead-letter-queue true`, "+
+			"or define the job on the queue that receives its dead letters: %[3]w",
+			source, queue, err)
+	}
+	return err
+}
+
+func isMissing(err error) bool {
+	return errors.Is(err, fila.QueueNotFound) || errors.Is(err, manage.QueueNotFound)
 }
 
 func (q *queues) create(ctx context.Context, queue string) error {

@@ -123,6 +123,27 @@ func TestSettingsAndCreationOutlastAProxysErrors(t *testing.T) {
 	}
 }
 
+func TestAfterACreationNoCallSharesAReadThatBeganBeforeIt(t *testing.T) {
+	b, _ := serve(t, "201 {}", "200 {}")
+	b.queues.reading.DoChan("q", func() (any, error) {
+		<-t.Context().Done()
+		return manage.JobSettings{}, manage.QueueNotFound
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
+	defer cancel()
+	calls := 0
+	err := b.queues.ensure(ctx, "q", func() error {
+		if calls++; calls == 1 {
+			return fila.QueueNotFound
+		}
+		_, err := b.queues.read(ctx, "q")
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestAnInterruptedCreationLeavesNoSendInDoubt(t *testing.T) {
 	b, requests := hold(t)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -74,9 +74,10 @@ export class Queues {
   /** Runs `work`. If the queue is missing, this creates it and runs `work` once more. */
   creating<T>(queue: string, work: () => Promise<T>, deadline?: SendDeadline): Promise<T> {
     return work().catch((error) => {
-      if (!hasCode(error, "QueueNotFound") && !isRefusal(error, "queue_not_found")) throw error;
+      if (!isMissing(error)) throw error;
       const create = () => shared(this.#creations, queue, () => this.#create(queue));
-      return (deadline ? deadline.run(create) : create()).then(work);
+      const repeat = () => work().catch((error) => Promise.reject(explained(error, queue)));
+      return (deadline ? deadline.run(create) : create()).then(repeat);
     });
   }
 
@@ -152,17 +153,47 @@ export class Queues {
 
   async #create(queue: string): Promise<void> {
     this.#cache.delete(queue);
-    const path = `${this.#endpoint.queuePath(queue)}/settings`;
-    const settings = { ...NEW_QUEUE, ...(uniqueQueues.has(queue) && UNIQUE) };
+    const source = sourceOf(queue);
     try {
-      await this.#endpoint.request("POST", path, undefined, settings);
+      await (source ? this.creating(source, () => this.read(source)) : this.#post(queue));
     } catch (error) {
-      if (isRefusal(error, "queue_exists")) return;
       if (!isRefusal(error, "forbidden")) throw error;
       const problem = `the queue "${queue}" is missing, and creating it needs the grant admin`;
-      throw new ManagementError(403, "forbidden", `${problem}; create it, or add that grant`);
+      const advice = `create "${source ?? queue}", or add that grant`;
+      throw new ManagementError(403, "forbidden", `${problem}; ${advice}`);
     }
+    // A read that began before the creation may not find the queue.
+    this.#reads.delete(queue);
   }
+
+  async #post(queue: string): Promise<void> {
+    const path = `${this.#endpoint.queuePath(queue)}/settings`;
+    const settings = { ...NEW_QUEUE, ...(uniqueQueues.has(queue) && UNIQUE) };
+    await this.#endpoint.request("POST", path, undefined, settings).catch((error) => {
+      if (!isRefusal(error, "queue_exists")) throw error;
+    });
+  }
+}
+
+function isMissing(error: unknown): boolean {
+  return hasCode(error, "QueueNotFound") || isRefusal(error, "queue_not_found");
+}
+
+/** Returns `NAME` for `NAME.dlq`, which the broker creates only together with that queue. */
+function sourceOf(queue: string): string | undefined {
+  return /^(.+)\.dlq$/s.exec(queue)?.[1];
+}
+
+/** Explains why a dead-letter queue is still missing although its source exists. */
+function explained(error: unknown, queue: string): unknown {
+  const source = sourceOf(queue);
+  if (!source || !isMissing(error)) return error;
+  return new TandaError(
+    `the queue "${source}" exists, but has no dead-letter queue "${queue}"; ` +
+      `run \`tanda queue update ${source} --dead-letter-queue true\`, ` +
+      "or define the job on the queue that receives its dead letters",
+    { cause: error },
+  );
 }
 
 function suits(settings: JobSettings, features: Feature[]): boolean {
