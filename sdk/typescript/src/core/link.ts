@@ -86,10 +86,10 @@ export class Link<C extends Connection> {
     if (this.signal.aborted || connection === this.#connection) return;
     this.#connection = connection;
     this.latest = connection;
-    void this.#reportConnected(connection);
+    this.#reportConnected(connection).catch(this.fail);
     for (const waiter of this.#waiters) waiter.resolve(connection);
     void connection.closed.then((error) => {
-      if (connection === this.#connection) return this.#reconnect(error, connection);
+      if (connection === this.#connection) this.#reconnect(error, connection).catch(this.fail);
     });
   }
 
@@ -118,9 +118,13 @@ export class Link<C extends Connection> {
   }
 
   report(status: Status): void {
-    // The application's callback must not run, or throw, in the middle of a state change.
-    queueMicrotask(() => this.#options.onStatus?.(status));
+    this.log.callBack("onStatus", () => this.#options.onStatus?.(status));
   }
+
+  /** Closes the link after an error has ended a task, so that no call waits for that task. */
+  readonly fail = (cause: unknown): void => {
+    this.close(new TandaError(`a background task failed: ${messageOf(cause)}`, { cause }));
+  };
 
   close(error?: TandaError): void {
     if (this.signal.aborted) return;

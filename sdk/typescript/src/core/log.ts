@@ -1,3 +1,4 @@
+import { noop } from "./async.js";
 import { errorText } from "./error-text.js";
 import { messageOf, TandaError } from "./errors.js";
 
@@ -10,7 +11,7 @@ export class Log {
   readonly #sink: ((line: string) => void) | false;
   readonly #windows = new Map<string, { endsAt: number; count: number }>();
 
-  constructor(sink: ((line: string) => void) | false = (line) => console.warn(`tanda: ${line}`)) {
+  constructor(sink: ((line: string) => void) | false = warn) {
     if (sink !== false && typeof sink !== "function") {
       throw new TypeError(`log has the type ${typeof sink}; pass a function or false`);
     }
@@ -32,9 +33,22 @@ export class Log {
     if (++window.count > BURST) return;
     if (window.count === BURST) note = " (similar lines are omitted for up to a minute)";
     const line = printable([event, ...details.map(describeSafely)].join(": ")) + note;
-    // The application's callback must not run, or throw, in the middle of a state change.
-    queueMicrotask(() => sink(line));
+    later(() => sink(line))
+      .catch((error) => warn(`${line} (the log callback failed: ${printable(errorText(error))})`))
+      .catch(noop);
   }
+
+  /** Calls one of the application's callbacks. Its error is logged, and has no other effect. */
+  callBack(name: string, callback: () => unknown): void {
+    later(callback).catch((error) => this.write("a callback failed", name, error));
+  }
+}
+
+const warn = (line: string) => console.warn(`tanda: ${line}`);
+
+/** The application's code must not run in the middle of a state change. */
+function later(callback: () => unknown): Promise<unknown> {
+  return Promise.resolve().then(callback);
 }
 
 /** A handler may throw an error whose getters throw. */

@@ -75,7 +75,11 @@ export class Batcher<Item extends { queue: string }, Result> {
     } else if (this.#mustWait()) {
       void this.#progress.wait().then(this.#pump);
     } else {
-      for (const [via, entries] of this.#takeBatches()) this.#send(via, entries);
+      try {
+        for (const [via, entries] of this.#takeBatches()) this.#send(via, entries);
+      } catch (error) {
+        link.fail(error);
+      }
       if (this.#waiting.length > 0) soon(this.#pump);
       else this.#stopPumping();
     }
@@ -157,8 +161,13 @@ export class Batcher<Item extends { queue: string }, Result> {
     request.then(
       ({ results, hints = [] }) => {
         const from = batch.connection as FilaConnection;
-        for (const hint of hints) this.#cluster.followHint(hint.queue, hint.leaderAddr, from);
-        batch.answer(results);
+        try {
+          for (const hint of hints) this.#cluster.followHint(hint.queue, hint.leaderAddr, from);
+          batch.answer(results);
+        } catch (cause) {
+          this.#cluster.link.fail(cause);
+          batch.fail(new ClosedError({ cause, outcomeUnknown: true }));
+        }
         end();
       },
       (error) => {

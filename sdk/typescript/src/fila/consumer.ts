@@ -106,8 +106,7 @@ export class Consumer {
     const { log, signal: closed } = this.#cluster.link;
     const inbox = await this.#openInbox(queue, { throttles, signal, prefetch: concurrency });
     const report = (event: string, error: unknown, delivery?: Delivery) => {
-      // The application's callback must not run, or throw, in the middle of a state change.
-      if (onError) return queueMicrotask(() => onError(error, delivery));
+      if (onError) return log.callBack("onError", () => onError(error, delivery));
       const message = delivery ? `, message ${delivery.id}, attempt ${delivery.attempt}` : "";
       const job = delivery?.headers[JOB_HEADER];
       log.write(event, `queue "${queue}"${job ? `, job "${job}"` : ""}${message}`, error);

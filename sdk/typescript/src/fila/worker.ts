@@ -46,6 +46,8 @@ export class Worker {
       if (target) void this.#pass(delivery, target);
       else this.#accept(delivery);
     });
+    // If the loop itself has failed, the subscription would keep its deliveries.
+    this.subscriptionEnded.catch(() => inbox.ended || inbox.cancel()).catch(noop);
     this.done = this.subscriptionEnded.finally(() => {
       context.slots.close();
       return Promise.race([this.#untilIdle(), this.#stopped.promise]);

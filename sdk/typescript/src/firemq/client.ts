@@ -111,7 +111,7 @@ export class FireClient {
       const onFlow = (paused: boolean) => link.report({ state: paused ? "paused" : "resumed" });
       const onError = (error: FireError) =>
         options.onError
-          ? queueMicrotask(() => options.onError?.(error))
+          ? link.log.callBack("onError", () => options.onError?.(error))
           : link.log.write("the broker refused a request", error);
       const settings = { hello, requestTimeoutMs, tcpKeepaliveMs, maxInFlight, onFlow, onError };
       return this.#restore(await connector.connect(link, settings));

@@ -64,7 +64,7 @@ export class Broker implements Backend {
       onStatus: (status) => {
         if (status.state === "closed") forget();
         this.#endpoint.onStatus(status);
-        this.#onStatus?.(status);
+        return this.#onStatus?.(status);
       },
     });
     client.then((it) => {

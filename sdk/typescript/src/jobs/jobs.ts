@@ -251,7 +251,7 @@ export class Jobs {
       (it) => (signal: AbortSignal) => this.#backend.work(it, options, signal),
     );
     const worker = new JobWorker(starters, (error) => {
-      if (options.onError) queueMicrotask(() => options.onError?.(error));
+      if (options.onError) this.#log.callBack("onError", () => options.onError?.(error));
       else this.#log.write("the worker cannot start", error);
     });
     this.#workers.add(worker);
@@ -260,8 +260,8 @@ export class Jobs {
   }
 
   /**
-   * Runs jobs until SIGTERM, SIGINT or `signal`, and rejects if the worker fails. Running jobs then
-   * get `graceMs` to finish, by default 30,000.
+   * Runs jobs until a signal stops them, as `runWorkers` does, and rejects if the worker fails.
+   * Running jobs then get `graceMs` to finish, by default 30,000.
    */
   async run(
     handlers: readonly model.JobHandler[],
