@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::sync::Arc;
 
+use super::queues::source_of;
 use crate::management::ManagementError;
 use crate::{ConnectError, RequestError, WorkerError};
 
@@ -15,8 +16,9 @@ pub enum JobError {
     Invalid(String),
     /// The queue is missing, and the client may not create it.
     #[error(
-        "the queue {0:?} is missing, and creating it needs the grant admin; create it with a key \
-         that has this grant"
+        "the queue {0:?} is missing, and creating it needs the grant admin; create {name:?} \
+         with a key that has this grant",
+        name = source_of(.0).unwrap_or(.0)
     )]
     QueueMissing(String),
     /// [`Jobs::close`](super::Jobs::close) was called.

@@ -26,6 +26,8 @@ pub(super) struct Queues {
 pub(super) struct Queue {
     name: String,
     hosts: Hosts,
+    /// The queue `NAME`, if this is `NAME.dlq`.
+    source: Option<Arc<Self>>,
     /// Whether a definition of this queue is unique, which decides how it is created.
     is_unique: AtomicBool,
     settings: Cached<Arc<Settings>>,
@@ -43,11 +45,13 @@ impl Queues {
 
     /// Returns a queue, and remembers whether the caller's definition is unique.
     pub(super) fn get(&self, name: &str, is_unique: bool) -> Arc<Queue> {
+        let source = source_of(name).map(|it| self.get(it, false));
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let queue = known.get(name).cloned().unwrap_or_else(|| {
             let queue = Arc::new(Queue {
                 name: name.to_owned(),
                 hosts: self.hosts.clone(),
+                source,
                 is_unique: AtomicBool::new(false),
                 settings: Cached::default(),
                 creation: Cached::default(),
@@ -77,7 +81,15 @@ impl Queue {
         created.map_err(JobError::without_doubt)?;
         // The cached settings, or a read in progress, belong to the time before the creation.
         self.settings.take().await;
-        request().await
+        request().await.map_err(|error| match &self.source {
+            Some(source) if error.is_queue_not_found() => JobError::Invalid(format!(
+                "the queue {0:?} exists, but has no dead-letter queue {1:?}; run `tanda queue \
+                 update {0} --dead-letter-queue true`, or define the job on the queue that \
+                 receives its dead letters",
+                source.name, self.name
+            )),
+            _ => error,
+        })
     }
 
     /// Returns the message's headers under this queue's names, and checks its options.
@@ -126,6 +138,20 @@ impl Queue {
     }
 
     async fn create(self: Arc<Self>) -> Result<(), JobError> {
+        let result = match &self.source {
+            None => self.post().await,
+            Some(source) => match source.current_settings().await {
+                Err(error) if error.is_queue_not_found() => source.post().await,
+                result => result.map(drop),
+            },
+        };
+        if let Err(JobError::Management(ManagementError::Rejected { status: 403, .. })) = result {
+            return Err(JobError::QueueMissing(self.name.clone()));
+        }
+        result
+    }
+
+    async fn post(&self) -> Result<(), JobError> {
         let name = &self.name;
         let settings = &Settings::of_new_queue(self.is_unique.load(Ordering::Relaxed));
         let create = |host: Management| async move {
@@ -135,10 +161,12 @@ impl Queue {
         };
         match self.hosts.change(create).await {
             Err(error) if error.has_code("queue_exists") => Ok(()),
-            Err(JobError::Management(ManagementError::Rejected { status: 403, .. })) => {
-                Err(JobError::QueueMissing(self.name.clone()))
-            }
             result => result.map(|IgnoredAny| ()),
         }
     }
+}
+
+/// Returns `NAME` for `NAME.dlq`, which the broker creates only together with that queue.
+pub(super) fn source_of(queue: &str) -> Option<&str> {
+    queue.strip_suffix(".dlq")
 }
