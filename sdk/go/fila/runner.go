@@ -20,8 +20,9 @@ type WorkerConfig struct {
 // fails. It then shuts all of them down as [Consumer.Work] does, and returns the errors of those
 // that failed. Running handlers may take shutdownTimeout, or 30 s if that is 0.
 //
-// A second signal cancels the handlers at once. Once they are cancelled, RunWorkers no longer
-// catches signals, so that another one ends a process whose handler does not return.
+// Signals within half a second count once. A second signal cancels the handlers at once. Once they
+// are cancelled, RunWorkers no longer catches signals, so that another one ends a process whose
+// handler does not return.
 func (c Consumer) RunWorkers(ctx context.Context, shutdownTimeout time.Duration, workers ...WorkerConfig) error {
 	if len(workers) == 0 {
 		return link.Invalid(errors.New("there is no worker to run; pass a WorkerConfig"))

@@ -98,6 +98,7 @@ func TestASecondSignalEndsTheGracePeriod(t *testing.T) {
 	w := runTwoWorkers(t.Context(), t, time.Hour)
 	syscall.Kill(os.Getpid(), syscall.SIGINT)
 	w.expect(t, 2, filawire.Cancel)
+	time.Sleep(600 * time.Millisecond) // An earlier signal would count as a repeat.
 	syscall.Kill(os.Getpid(), syscall.SIGTERM)
 	w.expect(t, 2, filawire.Nack)
 	if err := <-w.result; err != nil {

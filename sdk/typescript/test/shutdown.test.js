@@ -106,21 +106,26 @@ test("a lease that is lost after the cancellation is not settled", async (t) => 
   assert.deepEqual(broker.settled, []);
 });
 
-for (const name of ["SIGTERM", "SIGINT"]) {
-  test(`runWorkers stops all workers on ${name}, and a second one cancels`, async (t) => {
+for (const name of ["SIGTERM", "SIGINT", "SIGHUP"]) {
+  test(`runWorkers stops all workers on ${name}, and a later one cancels`, async (t) => {
+    const advance = pauseClock(t);
     const listeners = process.listeners(name);
     const [quick, slow] = [await startJob(t), await startJob(t)];
     const ran = runWorkers([quick.worker, Promise.resolve(slow.worker)], { timeoutMs: LONG_MS });
-    const [onSignal] = process.listeners(name).slice(listeners.length);
-    onSignal();
+    const onSignal = process.listeners(name).find((it) => !listeners.includes(it));
+    onSignal(name);
     quick.finish();
-    await quick.worker.done;
+    await Promise.all([quick.worker.done, advance(499)]);
+    onSignal(name);
+    await advance(1);
     assert.equal(slow.job.cancelCause, undefined);
-    onSignal();
-    await until(() => slow.job.cancelCause);
+    onSignal(name);
+    await advance(1);
+    assert.equal(slow.job.cancelCause, "shutdown");
     slow.finish();
     await ran;
     assert.deepEqual([quick.broker.settled, slow.broker.settled], [["ack a"], REQUEUED]);
+    await advance(500);
     assert.deepEqual(process.listeners(name), listeners);
   });
 }

@@ -17,7 +17,7 @@ type Run = Pin<Box<dyn Future<Output = Result<(), WorkerError>> + Send>>;
 type Start = Box<dyn FnOnce(Duration) -> Run + Send>;
 
 /// Runs workers until the process gets SIGTERM or SIGINT, and then stops them with one grace
-/// period. A second signal ends that period.
+/// period. A second signal ends that period, unless it follows within half a second.
 ///
 /// ```no_run
 /// # use {std::sync::Arc, tanda_client::{Client, Delivery, HandlerError, WorkerGroup}};

@@ -10,6 +10,10 @@ import (
 	"time"
 )
 
+// repeatWindow is the time in which signals count once. npm and timeout deliver one stop both
+// directly and through the process group.
+const repeatWindow = 500 * time.Millisecond
+
 // Stoppable is a worker that has started.
 type Stoppable interface {
 	Stopping() <-chan struct{}
@@ -42,7 +46,6 @@ func (r *Runner) Run(ctx context.Context) error {
 	if !r.IgnoreSignals {
 		signals := make(chan os.Signal, 2)
 		signal.Notify(signals, syscall.SIGTERM, os.Interrupt)
-		defer signal.Stop(signals)
 		go s.watch(signals)
 	}
 	results := make(chan error)
@@ -78,10 +81,17 @@ func newShutdown(ctx context.Context, timeout time.Duration) *shutdown {
 // have ended the application's context.
 func (s *shutdown) watch(signals chan os.Signal) {
 	defer signal.Stop(signals)
-	for _, step := range []func(){s.stop, s.endGrace} {
+	var counted time.Time
+	// Once signals are no longer caught, a repeat would end the process.
+	defer func() { time.Sleep(time.Until(counted.Add(repeatWindow))) }()
+	for step := s.stop; ; {
 		select {
 		case <-signals:
-			step()
+			if time.Since(counted) >= repeatWindow {
+				counted = time.Now()
+				step()
+				step = s.endGrace
+			}
 		case <-s.grace.Done():
 			return
 		}

@@ -1,9 +1,7 @@
-import process from "node:process";
 import { noop, onAbort } from "../core/async.js";
 import { checkOptions } from "../core/unknown-options.js";
+import { StopSignals } from "./signals.js";
 import type { StopOptions } from "./worker.js";
-
-const SIGNALS = ["SIGTERM", "SIGINT"] as const;
 
 /** A `Worker` or a `JobWorker`. */
 export interface Runnable {
@@ -20,9 +18,10 @@ export interface RunOptions extends StopOptions {
 }
 
 /**
- * Runs workers until SIGTERM or SIGINT, and then stops them all with one grace period, which a
- * second signal ends. If a worker fails or cannot start, the call stops the others and then rejects
- * with that error. The workers' clients stay open.
+ * Runs workers until SIGTERM, SIGINT or SIGHUP, and then stops them all with one grace period. A
+ * second signal ends that period, unless it follows within half a second. SIGHUP is left to the
+ * program if that listens for it. If a worker fails or cannot start, the call stops the others and
+ * then rejects with that error. The workers' clients stay open.
  */
 export async function runWorkers(
   workers: Iterable<Runnable | Promise<Runnable>>,
@@ -34,9 +33,8 @@ export async function runWorkers(
   const stop = (options: StopOptions) => {
     for (const start of starts) start.then((worker) => worker.stop(options), noop);
   };
-  let signals = 0;
-  const onSignal = () => stop({ timeoutMs: signals++ === 0 ? timeoutMs : 0 });
-  for (const name of SIGNALS) process.on(name, onSignal);
+  let stops = 0;
+  const signals = new StopSignals(() => stop({ timeoutMs: stops++ === 0 ? timeoutMs : 0 }));
   const unregister = onAbort(signal, () => stop({ timeoutMs }));
   try {
     await Promise.all(starts.map(async (start) => (await start).subscriptionEnded));
@@ -46,6 +44,6 @@ export async function runWorkers(
   } finally {
     await Promise.allSettled(starts.map(async (start) => (await start).done));
     unregister();
-    for (const name of SIGNALS) process.off(name, onSignal);
+    signals.close();
   }
 }
