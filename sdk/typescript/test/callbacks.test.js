@@ -28,12 +28,14 @@ function collect() {
 async function failAndReconnect(t, clientOptions, workOptions) {
   const broker = new Broker("a");
   const client = await broker.connect(t, clientOptions);
-  await client.consumer.work("q", () => Promise.reject(new Error("no")), workOptions);
+  const handler = () => Promise.reject(new Error("no"));
+  const worker = await client.consumer.work("q", handler, workOptions);
   await until(() => broker.settled.length > 0);
   broker.takeDown();
   broker.isUp = true;
   await until(() => broker.dials > 1);
   await client.producer.send(MESSAGE);
+  await worker.stop();
   assert.deepEqual([broker.settled, broker.enqueued.length], [["nack a: no"], 1]);
 }
 
@@ -102,12 +104,12 @@ for (const [task, inject] of Object.entries(FAULTS)) {
   });
 }
 
-test("a worker whose loop dies is reported, and gives up its subscription", async (t) => {
+test("a call fails if the loop of a worker dies", { timeout: 60_000 }, async (t) => {
   const { log, logged } = collect();
-  const broker = new Broker("a");
-  const client = await broker.connect(t, { log });
+  const client = await new Broker("a").connect(t, { log });
   t.mock.method(Job.prototype, "start", fail);
-  await client.consumer.work("q", () => {});
-  await logged(/^the worker has stopped: .*a bug/);
-  await until(() => broker.writes.some((it) => it.includes("cancel")));
+  const worker = await client.consumer.work("q", () => {});
+  await assert.rejects(worker.subscriptionEnded, /a background task failed: a bug/);
+  await assert.rejects(client.producer.send(MESSAGE), { name: "ClosedError" });
+  await logged(/^the client has stopped: a background task failed: a bug/);
 });

@@ -103,7 +103,7 @@ export class Consumer {
     const renewIntervalMs = integer("renewIntervalMs", options.renewIntervalMs ?? 5000, 1);
     const { timeoutMs, throttles, signal, onError } = options;
     if (timeoutMs !== undefined) integer("timeoutMs", timeoutMs, 1);
-    const { log, signal: closed } = this.#cluster.link;
+    const { log, signal: closed, fail: failClient } = this.#cluster.link;
     const inbox = await this.#openInbox(queue, { throttles, signal, prefetch: concurrency });
     const report = (event: string, error: unknown, delivery?: Delivery) => {
       if (onError) return log.callBack("onError", () => onError(error, delivery));
@@ -120,6 +120,7 @@ export class Consumer {
       renewIntervalMs,
       tracer: this.#tracer,
       report,
+      failClient,
       closed,
     };
     const worker = new Worker(inbox, context, route);

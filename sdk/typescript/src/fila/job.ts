@@ -20,6 +20,8 @@ export interface JobContext {
   renewIntervalMs: number;
   tracer?: Tracer;
   report(event: string, error: unknown, delivery?: Delivery): void;
+  /** Closes the client after an error has ended a task. */
+  failClient(error: unknown): void;
   /** Aborted when the client has closed, after which no lease can be renewed. */
   closed: AbortSignal;
 }

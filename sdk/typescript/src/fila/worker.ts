@@ -42,12 +42,14 @@ export class Worker {
     this.#inbox = inbox;
     this.#context = context;
     this.subscriptionEnded = inbox.forEach((delivery) => {
-      const target = route?.(delivery);
-      if (target) void this.#pass(delivery, target);
-      else this.#accept(delivery);
+      try {
+        const target = route?.(delivery);
+        if (target) this.#pass(delivery, target).catch(context.failClient);
+        else this.#accept(delivery);
+      } catch (error) {
+        context.failClient(error);
+      }
     });
-    // If the loop itself has failed, the subscription would keep its deliveries.
-    this.subscriptionEnded.catch(() => inbox.ended || inbox.cancel()).catch(noop);
     this.done = this.subscriptionEnded.finally(() => {
       context.slots.close();
       return Promise.race([this.#untilIdle(), this.#stopped.promise]);
