@@ -14,6 +14,7 @@ type Reconnect struct {
 	Wait time.Duration
 	// OnChange receives each change of state after Dial, in order, with its cause if there is one.
 	// The client waits for it to return, so it must not block or call the client.
+	// Its panic is logged.
 	OnChange func(State, error)
 }
 

@@ -115,7 +115,8 @@ func newClient(ctx context.Context, addrs string, upgrade *upgrade, opts Options
 		return nil, fmt.Errorf("%w: the credentials are ambiguous; set APIKey or Token", tanda.ErrInvalid)
 	}
 	pool := newPool(opts, upgrade)
-	c := &Client{tracer: cmp.Or[Tracer](opts.Tracer, noTracer{}), pool: pool, requests: newDispatcher(pool, opts.MaxInFlight)}
+	tracer := guardTracer(opts.Tracer, pool.Log)
+	c := &Client{tracer: tracer, pool: pool, requests: newDispatcher(pool, opts.MaxInFlight)}
 	if err := pool.start(ctx, addrs, c.requests); err != nil {
 		return nil, err
 	}

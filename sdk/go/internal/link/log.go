@@ -2,7 +2,9 @@ package link
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"os"
 	"sync"
 	"time"
 )
@@ -13,7 +15,7 @@ const (
 )
 
 // limitedHandler passes on each message at most logBurst times in logWindow, and the excess at the
-// debug level. Messages must be constants.
+// debug level. Messages must be constants. A panic of the application's handler goes no further.
 type limitedHandler struct {
 	slog.Handler
 	mu      *sync.Mutex
@@ -29,6 +31,9 @@ type window struct {
 func Limited(log *slog.Logger) *slog.Logger {
 	return slog.New(limitedHandler{log.Handler(), new(sync.Mutex), map[string]window{}})
 }
+
+// Enabled leaves the decision to Handle, which may change the level.
+func (limitedHandler) Enabled(context.Context, slog.Level) bool { return true }
 
 func (h limitedHandler) Handle(ctx context.Context, r slog.Record) error {
 	r = r.Clone()
@@ -48,13 +53,20 @@ func (h limitedHandler) Handle(ctx context.Context, r slog.Record) error {
 	} else if w.count > logBurst {
 		r.Level = slog.LevelDebug
 	}
-	if !h.Enabled(ctx, r.Level) {
-		return nil
+	var err error
+	failure := Contain(func() {
+		if h.Handler.Enabled(ctx, r.Level) {
+			err = h.Handler.Handle(ctx, r)
+		}
+	})
+	if failure != nil && w.count <= logBurst {
+		fmt.Fprintf(os.Stderr, "tanda: %s (the logger failed: %q)\n", r.Message, failure)
 	}
-	return h.Handler.Handle(ctx, r)
+	return err
 }
 
 func (h limitedHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	h.Handler = h.Handler.WithAttrs(attrs)
+	// After a failure, the records only lack these attributes.
+	Contain(func() { h.Handler = h.Handler.WithAttrs(attrs) })
 	return h
 }

@@ -74,7 +74,7 @@ func (r *Reconnector) Report(state tanda.State, cause error) {
 	}
 	if r.OnChange != nil && state != r.reported {
 		r.reported = state
-		r.OnChange(state, cause)
+		LogCallbackFailure(r.Log, "OnChange", Contain(func() { r.OnChange(state, cause) }))
 	}
 }
 

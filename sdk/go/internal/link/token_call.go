@@ -39,7 +39,9 @@ func startTokenCall(ctx context.Context, callback tanda.TokenFunc, finish func(*
 	returned := make(chan struct{})
 	go func() {
 		defer close(returned)
-		text, err = callback(ctx)
+		if failure := Contain(func() { text, err = callback(ctx) }); failure != nil {
+			err = failure
+		}
 	}()
 	go func() {
 		defer close(c.done)
@@ -78,5 +80,5 @@ type callbackError struct{ cause error }
 func (e callbackError) Unwrap() error { return e.cause }
 
 func (e callbackError) Error() string {
-	return "the token callback failed: " + quotedJWT.ReplaceAllString(e.cause.Error(), "(token)")
+	return "the token callback failed: " + quotedJWT.ReplaceAllString(ErrorText(e.cause), "(token)")
 }

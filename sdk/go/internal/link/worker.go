@@ -120,10 +120,15 @@ type Outcome struct{ Err error }
 
 // LogFailure logs the error with attrs, and with the stack of a panic.
 func (o Outcome) LogFailure(log *slog.Logger, attrs ...any) {
-	if p, ok := errors.AsType[*panicError](o.Err); ok {
-		attrs = append(attrs, "stack", p.stack)
-	}
+	attrs = withStack(o.Err, attrs...)
 	log.With("error", Truncate(ErrorText(o.Err))).Error("the handler failed", attrs...)
+}
+
+func withStack(err error, attrs ...any) []any {
+	if p, ok := errors.AsType[*panicError](err); ok {
+		return append(attrs, "stack", p.stack)
+	}
+	return attrs
 }
 
 // Recovered converts the result of recover to an error, whose stack LogFailure logs.
