@@ -212,7 +212,7 @@ impl ClientBuilder {
 
     /// Calls `listener` when the client loses its connection, restores it, or closes. In a cluster,
     /// moves to a leader and the additional connections of subscriptions are not reported.
-    /// The listener runs on the client's task, so it must not block.
+    /// The listener runs on the client's task, so it must not block. Its panic is logged.
     pub fn on_state_change(
         mut self,
         listener: impl Fn(ConnectionState) + Send + Sync + 'static,
@@ -223,7 +223,7 @@ impl ClientBuilder {
 
     /// Passes log lines to `sink` instead of standard error; `|_| ()` discards them. The client
     /// logs outages and the failures of workers, each kind at most 10 times a minute.
-    /// `sink` must not block.
+    /// `sink` must not block. If it panics, the client continues.
     pub fn log(mut self, sink: impl Fn(&str) + Send + Sync + 'static) -> Self {
         self.config.log = Log::new(sink);
         self

@@ -128,6 +128,7 @@ mod log;
 mod message;
 mod message_id;
 mod outbox;
+mod panic;
 mod policy;
 mod producer;
 mod property_key;

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::panic;
+
 const BURST: u64 = 10;
 const WINDOW: Duration = Duration::from_mins(1);
 const DETAIL_CHARS_MAX: usize = 4096;
@@ -46,7 +48,8 @@ impl Log {
                 _ => line.extend(it.escape_debug()),
             }
         }
-        (*self.0.sink)(&(line + &note));
+        // The panic hook has reported a panic of the sink.
+        drop(panic::catch(|| (*self.0.sink)(&(line + &note))));
     }
 
     /// Returns a note on omitted lines, or `None` if this line is one of them.

@@ -3,6 +3,9 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::log::Log;
+use crate::panic;
+
 /// What a client reports to its `on_state_change` listener. A new client is connected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -23,9 +26,12 @@ impl StateListener {
         Self(Some(Arc::new(listener)))
     }
 
-    pub(crate) fn report(&self, state: ConnectionState) {
-        if let Some(listener) = &self.0 {
-            listener(state);
+    pub(crate) fn report(&self, state: ConnectionState, log: &Log) {
+        if let Some(listener) = &self.0
+            && let Err(message) = panic::catch(|| listener(state))
+        {
+            let detail = format_args!("on_state_change panicked: {message}");
+            log.write("a callback failed", detail);
         }
     }
 }

@@ -18,6 +18,7 @@ use super::handle::TaskSender;
 use super::renewer::Renewer;
 use super::stream::BufferedStream;
 use super::{ConnectionCore, Driver, Loss, OpenError, Protocol, TaskCommand};
+use crate::panic;
 use crate::policy::random;
 use crate::state::ConnectionState;
 
@@ -41,7 +42,7 @@ pub(crate) async fn start<D: Dial, P: Protocol>(
     let (mut task, sender) = Task::new(servers, config, protocol);
     task.connector.open().await.map(|opened| {
         let stream = task.attach(opened);
-        drop(tokio::spawn(task.run(stream)));
+        drop(tokio::spawn(task.run(Some(stream))));
         sender
     })
 }
@@ -55,15 +56,7 @@ pub(crate) fn start_in_background<D: Dial, P: Protocol>(
 ) -> TaskSender<P> {
     let (mut task, sender) = Task::new(servers, config, protocol);
     task.driver.on_command(first);
-    drop(tokio::spawn(async move {
-        let stream = match task.connector.open().await {
-            Ok(opened) => Some(task.attach(opened)),
-            Err(error) => task.reconnect(Loss::new(error), None).await,
-        };
-        if let Some(stream) = stream {
-            task.run(stream).await;
-        }
-    }));
+    drop(tokio::spawn(task.run(None)));
     sender
 }
 
@@ -135,17 +128,15 @@ impl<D: Dial, P: Protocol> Task<D, P> {
         stream
     }
 
-    async fn run(mut self, mut stream: BufferedStream<D::Stream>) {
-        loop {
-            let lost = self.serve(&mut stream).await;
-            let Some(loss) = lost else {
-                stream.shutdown().await;
-                break;
-            };
-            let Some(next) = self.replace(stream, loss).await else {
-                break;
-            };
-            stream = next;
+    /// Opens the first connection unless there is one.
+    async fn run(mut self, first: Option<BufferedStream<D::Stream>>) {
+        let served = panic::catch_future(pin!(self.serve_connections(first))).await;
+        if let Err(message) = served {
+            let loss = Loss::new(format_args!("a background task panicked: {message}"));
+            let log = &self.connector.config.log;
+            log.write("the client has stopped", &loss.reason);
+            let loss = self.driver.on_lost(loss);
+            self.driver.give_up(&loss);
         }
         // Close the channel, then fail the commands already in it.
         self.inbox.commands.close();
@@ -154,6 +145,21 @@ impl<D: Dial, P: Protocol> Task<D, P> {
             self.driver.on_command(command);
         }
         self.report(ConnectionState::Closed);
+    }
+
+    async fn serve_connections(&mut self, mut next: Option<BufferedStream<D::Stream>>) {
+        if next.is_none() {
+            next = match self.connector.open().await {
+                Ok(opened) => Some(self.attach(opened)),
+                Err(error) => self.reconnect(Loss::new(error), None).await,
+            };
+        }
+        while let Some(mut stream) = next {
+            let Some(loss) = self.serve(&mut stream).await else {
+                return stream.shutdown().await;
+            };
+            next = self.replace(stream, loss).await;
+        }
     }
 
     /// Ends a connection, and returns the next. Returns `None` if the client must stop.
@@ -179,7 +185,8 @@ impl<D: Dial, P: Protocol> Task<D, P> {
     }
 
     fn report(&self, state: ConnectionState) {
-        self.connector.config.listener.report(state);
+        let TaskConfig { listener, log, .. } = &*self.connector.config;
+        listener.report(state, log);
     }
 
     fn report_restored(&mut self) {

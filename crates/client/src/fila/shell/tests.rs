@@ -20,6 +20,7 @@ mod cluster;
 mod consume;
 mod linger;
 mod overload;
+mod panics;
 mod produce;
 mod reconnect;
 mod resume;
