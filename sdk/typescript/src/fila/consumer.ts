@@ -103,11 +103,10 @@ export class Consumer {
     const renewIntervalMs = integer("renewIntervalMs", options.renewIntervalMs ?? 5000, 1);
     const { timeoutMs, throttles, signal, onError } = options;
     if (timeoutMs !== undefined) integer("timeoutMs", timeoutMs, 1);
-    const { log, signal: closed } = this.#cluster.link;
+    const { log, signal: closed, fail: failClient } = this.#cluster.link;
     const inbox = await this.#openInbox(queue, { throttles, signal, prefetch: concurrency });
     const report = (event: string, error: unknown, delivery?: Delivery) => {
-      // The application's callback must not run, or throw, in the middle of a state change.
-      if (onError) return queueMicrotask(() => onError(error, delivery));
+      if (onError) return log.callBack("onError", () => onError(error, delivery));
       const message = delivery ? `, message ${delivery.id}, attempt ${delivery.attempt}` : "";
       const job = delivery?.headers[JOB_HEADER];
       log.write(event, `queue "${queue}"${job ? `, job "${job}"` : ""}${message}`, error);
@@ -121,6 +120,7 @@ export class Consumer {
       renewIntervalMs,
       tracer: this.#tracer,
       report,
+      failClient,
       closed,
     };
     const worker = new Worker(inbox, context, route);

@@ -42,9 +42,13 @@ export class Worker {
     this.#inbox = inbox;
     this.#context = context;
     this.subscriptionEnded = inbox.forEach((delivery) => {
-      const target = route?.(delivery);
-      if (target) void this.#pass(delivery, target);
-      else this.#accept(delivery);
+      try {
+        const target = route?.(delivery);
+        if (target) this.#pass(delivery, target).catch(context.failClient);
+        else this.#accept(delivery);
+      } catch (error) {
+        context.failClient(error);
+      }
     });
     this.done = this.subscriptionEnded.finally(() => {
       context.slots.close();
