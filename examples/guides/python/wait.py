@@ -17,5 +17,6 @@ def signal_when(condition: Callable[[], object], *signals: int) -> None:
         until(condition)
         for signal in signals:
             os.kill(os.getpid(), signal)
+            time.sleep(2)  # Signals within half a second count once.
 
     threading.Thread(target=send, daemon=True).start()

@@ -8,5 +8,8 @@ export async function until(condition: () => boolean | Promise<boolean>): Promis
 /** Sends signals to this process once the condition holds, to end a call of `run`. */
 export async function signalWhen(condition: () => Promise<boolean>, ...signals: NodeJS.Signals[]) {
   await until(condition);
-  for (const signal of signals) process.kill(process.pid, signal);
+  for (const [index, signal] of signals.entries()) {
+    if (index > 0) await setTimeout(2000); // Signals within half a second count once.
+    process.kill(process.pid, signal);
+  }
 }

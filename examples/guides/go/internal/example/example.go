@@ -45,6 +45,7 @@ func SignalWhen(condition func() bool, signals ...os.Signal) {
 		Until(condition)
 		for _, signal := range signals {
 			Check(Must(os.FindProcess(os.Getpid())).Signal(signal))
+			time.Sleep(2 * time.Second) // Signals within half a second count once.
 		}
 	}()
 }

@@ -158,27 +158,35 @@ class Queues:
 
     def _create(self, queue: str) -> None:
         self._cache.pop(queue, None)
-        if (source := queue.removesuffix(".dlq")) != queue:
-            return self._create_source(source, queue)
-        settings = _NEW_QUEUE | (_UNIQUE if queue in self.with_unique else {})
-        path = f"{self._management._path(queue)}/settings"
+        source = queue.removesuffix(".dlq")
         try:
-            self._management._http.request("POST", path, settings)
+            if source == queue:
+                settings = _NEW_QUEUE | (_UNIQUE if queue in self.with_unique else {})
+                path = f"{self._management._path(queue)}/settings"
+                self._management._http.request("POST", path, settings)
+            else:
+                self._create_through(source, queue)
         except ManagementError as error:
             if error.code == "forbidden":
-                text = f"the queue {queue!r} is missing, and creating it needs the grant admin"
-                advice = "create the queue first, or add that grant"
+                text = f'the queue "{queue}" is missing, and creating it needs the grant admin'
+                advice = f'create "{source}", or add that grant'
                 raise ManagementError(f"{text}; {advice}", error.status, error.code) from error
             if error.code != "queue_exists":
                 raise
 
-    def _create_source(self, source: str, queue: str) -> None:
+    def _create_through(self, source: str, queue: str) -> None:
         """The broker creates a dead-letter queue only together with its source."""
-        if self.ensure(source, monotonic()).dead_letter_queue != queue:
+        self.ensure(source, monotonic())
+        try:
+            self._read(queue)
+        except ManagementError as error:
+            if not is_missing_queue(error):
+                raise
             raise InvalidArgumentError(
-                f"the queue {source!r} has no dead-letter queue {queue!r}; run "
-                f"`tanda queue update {source} --dead-letter-queue true`"
-            )
+                f'the queue "{source}" exists, but has no dead-letter queue "{queue}"; run '
+                f"`tanda queue update {source} --dead-letter-queue true`, or define the job on "
+                "the queue that receives its dead letters"
+            ) from None
 
     def _note(self, message: Message) -> None:
         """An outbox's relay sends messages whose definitions it does not know."""
