@@ -59,7 +59,9 @@ def test_the_jobs_of_a_process_that_dies_in_an_outage_are_retried(servers, app, 
     app.touch("open")
     assert app.wait_for(retried, "return")["attempt"] == 2
     app.wait_until_empty(dead_letters=1)
-    assert "was ended by SIGKILL" in app.error_of(dead)
+    [letter] = servers.get(f"tanda/queues/{app.queue}.dlq/messages")["messages"]
+    assert letter["id"] == str(dead)
+    assert "was ended by SIGKILL" in letter["dead_letter"]["error"]
 
 
 def test_a_job_that_outlasts_the_grace_period_during_a_failover_keeps_its_attempt(servers, app):
