@@ -327,7 +327,7 @@ def queues():
         {"payload": raw(b"\x00\xff"), "fairness_key": "f"},
         {"payload": text("later"), "delay_ms": 60_000},
         {"payload": text("once"), "idempotency_key": "i", "fairness_key": "f"},
-        {"payload": text("once"), "idempotency_key": "i"},
+        {"payload": text("once"), "idempotency_key": "i", "fairness_key": "f"},
     ]
     pushed = call("queue.push", queue="q", messages=messages)["messages"]
     assert [it["duplicate"] for it in pushed] == [False, False, False, False, True], pushed

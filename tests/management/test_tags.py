@@ -23,6 +23,7 @@ RULES = [
     ("get", "nodes?|history|throttles|cluster|/metrics|feature-flags|auth", MONITORING),
     ("get", "throttle-limits", MONITORING | POLICYMAKER),
     ("put", "throttles", POLICYMAKER),
+    ("put|delete", "tenants/{key}/pause", POLICYMAKER),
     ("get", "(user|key)-limits", MONITORING),
     ("get", "vhosts|(operator-)?policies|parameters", MANAGEMENT),
     (ALL, "policies|global-parameters", POLICYMAKER),

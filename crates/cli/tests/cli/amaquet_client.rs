@@ -195,7 +195,7 @@ async fn queues() {
     let message = PushMessage::new("a").header("h", "v").fairness_key("f");
     let messages = [
         message.idempotency_key("i"),
-        PushMessage::new("b").idempotency_key("i"),
+        PushMessage::new("b").fairness_key("f").idempotency_key("i"),
         PushMessage::new("c").weight(2).delay(MINUTE),
     ];
     let pushed = queues.push("q", &messages).await.unwrap();

@@ -32,7 +32,7 @@ fn all_message_properties_arrive() {
     );
     let sent: Value = serde_json::from_str(&sent).unwrap();
     assert_eq!(sent["duplicate"], false);
-    let again = broker.ok("send q --idempotency-key i hello");
+    let again = broker.ok("send q --tenant k --idempotency-key i hello");
     assert_eq!(
         again,
         format!("{} duplicate\n", sent["id"].as_str().unwrap())
@@ -129,11 +129,12 @@ fn a_closed_output_pipe_does_not_stop_sending() {
 fn a_priority_and_a_ttl_apply_or_are_refused() {
     let broker = Broker::start();
     broker.ok("queue create q");
+    broker.ok("queue create classic --type classic");
     for (flag, setting) in [
         ("--priority 9", "priority-header"),
         ("--ttl 1ms", "ttl-header"),
     ] {
-        let ran = broker.run(&format!("send q x {flag}"));
+        let ran = broker.run(&format!("send classic x {flag}"));
         assert!(ran.code == 1 && ran.err.contains(setting), "{ran:?}");
     }
     broker.ok("queue update q --priority-header rank --ttl-header life");

@@ -74,7 +74,9 @@ fn users_survive_a_kill_and_guest_does_not_come_back() {
     }
     // The deletion of guest has turned authentication on.
     assert_eq!(broker.run("user list").code, 1);
-    let url = format!("--url http://anna:second-pw@{}", broker.http);
+    let url = broker
+        .http
+        .replace("http://", "--url http://anna:second-pw@");
     let json = |line: &str| broker.json(&format!("{line} {url}"));
     broker.ok_with(&format!("user authenticate anna {url}"), "second-pw");
     let wrong = broker.run(&format!("user authenticate anna --password first-pw {url}"));
