@@ -306,6 +306,7 @@ test("a tenant's name leads to its redriven job in four clicks", async () => {
   await ui.region("Find a job").getByText("completed").waitFor();
   await ui.go("queues", "/", "invoices", "messages");
   await page.getByLabel("ID", { exact: true }).fill("7");
+  await page.getByLabel("Tenant", { exact: true }).fill(tenant);
   await ui.button("Search").click();
   await page.getByText("a consumer acknowledged it").waitFor();
   await cli("queue", "delete", "invoices", "--yes");

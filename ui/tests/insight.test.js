@@ -136,6 +136,7 @@ test("one type of a group of dead letters is removed", async () => {
 test("a completed job is found by its key, and its ID explains how to track jobs", async () => {
   await follow(queueLink("billing"), ui.link("Jobs"));
   await page.getByLabel("ID", { exact: true }).fill("7");
+  await page.getByLabel("Tenant", { exact: true }).fill("acme");
   await ui.button("Search").click();
   await page.getByText("a consumer acknowledged it").waitFor();
   assert.equal(await page.getByText("No jobs found").count(), 0);

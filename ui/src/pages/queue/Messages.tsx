@@ -107,7 +107,8 @@ function SearchForm(props: {
         </button>
       </div>
       <p class="muted small">
-        The ID can be the broker's, an idempotency key or a message_id. Browsing changes no job.
+        The ID can be the broker's, a message_id, or an idempotency key together with its tenant.
+        Browsing changes no job.
       </p>
       {group.length > 0 && (
         <p class="actions">
