@@ -43,9 +43,9 @@ impl Change<'_> {
         )?;
         self.expect("refused", [before.refused, after.refused], nacks..=nacks)?;
         ensure(
-            nacks == 0 || self.seen.confirmed.is_limited(name),
+            nacks == 0 || self.seen.confirmed.may_refuse(name),
             NAME,
-            || format!("{name} has no limit, but refuses {nacks} publishes"),
+            || format!("{name} refuses {nacks} publishes, which no setting explains"),
         )?;
         for &reason in Reason::ALL {
             let counts = [before, after].map(|it| it.departed(reason));

@@ -130,6 +130,12 @@ impl Confirmed {
         ];
         limits.into_iter().any(|it| self.has(name, it))
     }
+
+    /// A queue also refuses an invalid due time, and a key that its `dedup-key` would ignore.
+    pub(super) fn may_refuse(&self, name: &str) -> bool {
+        let options = [Setting::DueHeader, Setting::DedupKey];
+        self.is_limited(name) || options.into_iter().any(|it| self.has(name, it))
+    }
 }
 
 impl QueueState {

@@ -122,7 +122,9 @@ pub(crate) fn when_drained(
         .specs
         .iter()
         .any(|it| it.delay_ms(&report.name) < spec.delay_ms(&report.name));
-    let since = since.after_ms(spec.delay_ms(&report.name) * u64::from(has_longer_delay));
+    // A new schedule starts with the first occurrence whose time before the delay is still ahead.
+    let awaits_delay = has_longer_delay || report.progress.last.is_none();
+    let since = since.after_ms(spec.delay_ms(&report.name) * u64::from(awaits_delay));
     let may_be_missing = latest <= since.after_ms(*errors.end())
         || latest.until(now.after_ms(*errors.end())) > spec.catch_up_ms;
     if run.checks.skips(Skippable::TIMING_LATEST, may_be_missing) {
