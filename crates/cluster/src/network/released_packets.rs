@@ -110,7 +110,8 @@ fn fragment(packet: &impl Serialize) -> Checked<Vec<u8>> {
 
 /// The enum variants in the order of their first appearance.
 fn kind_of(json: &str) -> String {
-    let mut seen = BTreeSet::new();
+    // The release has a `bool` in place of these variants of a definition's `Format`.
+    let mut seen = BTreeSet::from(["V4", "V5"]);
     let variants = names(json).filter(|it| is_variant(it) && seen.insert(*it));
     variants.collect::<Vec<_>>().join(" ")
 }

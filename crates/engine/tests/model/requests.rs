@@ -292,8 +292,9 @@ impl Model {
                 8 + 15 + name.len() as u64
             };
             message.has_cause = true;
+            // A dead letter keeps its publisher's delay, but not that of a retry.
             let due = match message.place {
-                Location::Delayed(due) => Some(due),
+                Location::Delayed(due) => (message.failures == 0).then_some(due),
                 Location::Ready | Location::Behind(_) | Location::Leased(_) | Location::Leaving => {
                     None
                 }

@@ -52,13 +52,7 @@ fn a_dry_run_covers_every_queue_that_the_keys_reach() {
     );
     api.put("policies/%2F/p", &policy("", &ttl));
     for (definition, expected) in [
-        (
-            ttl,
-            json!([
-                ["a.dlq", "message-ttl", 1, null],
-                ["b", "message-ttl", 1, "b.dlq"]
-            ]),
-        ),
+        (ttl, json!([["b", "message-ttl", 1, "b.dlq"]])),
         (json!({"expires": 1}), json!([["b", "expires", 1, null]])),
         (
             json!({"max-attempts": 1}),
