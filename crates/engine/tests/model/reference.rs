@@ -48,6 +48,14 @@ pub(crate) struct Message {
 }
 
 impl Message {
+    /// The end of the publisher's delay. Unlike a retry's, it follows a message to another queue.
+    pub(crate) fn not_before(&self) -> Option<Millis> {
+        match self.place {
+            Location::Delayed(due) => (self.failures == 0).then_some(due),
+            Location::Ready | Location::Behind(_) | Location::Leased(_) | Location::Leaving => None,
+        }
+    }
+
     pub(crate) const fn lease(&self) -> Option<Lease> {
         match self.place {
             Location::Leased(lease) => Some(lease),

@@ -292,13 +292,7 @@ impl Model {
                 8 + 15 + name.len() as u64
             };
             message.has_cause = true;
-            // A dead letter keeps its publisher's delay, but not that of a retry.
-            let due = match message.place {
-                Location::Delayed(due) => (message.failures == 0).then_some(due),
-                Location::Ready | Location::Behind(_) | Location::Leased(_) | Location::Leaving => {
-                    None
-                }
-            };
+            let due = message.not_before();
             let dead_letters = self.queue(&format!("{name}.dlq")).unwrap();
             dead_letters.put(message, false, due, tie);
         }
@@ -331,9 +325,10 @@ impl Model {
         for id in &ids {
             let dead_letters = self.queue(&format!("{source}.dlq")).unwrap();
             let mut message = dead_letters.take_out(*id, 0);
+            let due = message.not_before();
             (message.failures, message.deliveries) = (0, Some(0));
             message.redrives += 1;
-            self.queue(source).unwrap().put(message, false, None, 0);
+            self.queue(source).unwrap().put(message, false, due, 0);
         }
         ids.len() as u64
     }
