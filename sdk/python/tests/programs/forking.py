@@ -17,7 +17,7 @@ from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 
 import tanda
 from tanda import fila, firemq
-from tanda.management import Management, _hosts
+from tanda.management import Management, _hosts, _pool
 
 ADDRESS = sys.argv[2]
 
@@ -186,7 +186,7 @@ def manage() -> None:
         read_twice()
         in_child(read_twice)
 
-    _hosts._REPEAT_DELAY = 3600
+    _hosts._REPEAT_DELAY = _pool._IDLE_MAX = 3600
     management = Management(f"http://{ADDRESS}")
     read_twice()
     in_child(child)
