@@ -63,6 +63,7 @@ RUN_ELSEWHERE = [
     ("guides/recipes/sentry.md", "class ReportToSentry", SENTRY),
     ("guides/recipes/sentry.md", "def charge", SENTRY),
     ("guides/python-workers.md", "import tanda", WORKER_COMMAND),
+    ("guides/python-workers.md", "on_worker_start", WORKER_COMMAND),
     ("guides/python-workers.md", "python -m tanda", WORKER_COMMAND),
     ("guides/migrating.md", "set_parameter shovel", "tests/migration/test_rabbitmq.py"),
 ]

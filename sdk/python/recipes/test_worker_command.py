@@ -243,7 +243,8 @@ def test_a_mistake_gets_one_line(app, arguments, error):
 
 
 def test_the_program_and_the_commands_of_the_page_run(app, block):
-    (path := app.folder / "reports.py").write_text(block(PAGE, "import tanda"))
+    program = block(PAGE, "import tanda") + block(PAGE, "on_worker_start")
+    (path := app.folder / "reports.py").write_text(program)
     module = runpy.run_path(path)
     with module["jobs"] as jobs:
         for line in block(PAGE, "python -m tanda").splitlines():
@@ -252,3 +253,4 @@ def test_the_program_and_the_commands_of_the_page_run(app, block):
             wait_until(lambda it=sent: jobs.status(it.handle) == "completed", "the job has run")
             app.command.terminate()
             assert app.exit_status() == 0
+            assert "loading the fonts" in app.log
