@@ -6,9 +6,9 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+import tanda
 from worker.deployment import Deployment
 
-import tanda
 from servers import PATIENCE_S, Servers
 from suite.broker import API_KEY
 from suite.checks import until
