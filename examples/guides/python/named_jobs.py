@@ -17,6 +17,9 @@ def scan(job: tanda.Job, library: str) -> None:
     pass  # Scan the library here.
 
 
+jobs.queue("media", rate=tanda.Rate(10, per=1, each="tenant"), running_per_tenant=4)
+jobs.apply_queues()  # In a deployment.
+
 resize.options(tenant="acme").send(asset="a1", width=200)
 
 handle = resize.options(track=True).send(asset="a2", width=200).handle

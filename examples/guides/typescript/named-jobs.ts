@@ -13,6 +13,9 @@ const scan = defineJob<{ library: string }>("scan", {
   unique: ({ library }) => library,
 });
 
+jobs.queue("media", { rate: { limit: 10, perMs: 1000, each: "tenant" }, runningPerTenant: 4 });
+await jobs.applyQueues(); // In a deployment.
+
 await jobs.send(resize, { asset: "a1", width: 200 }, { tenant: "acme" });
 
 const { handle } = await jobs.send(resize, { asset: "a2", width: 200 }, { track: true });

@@ -87,3 +87,12 @@ def test_a_worker_that_may_not_create_the_source_names_it(open_jobs, broker, nam
     message = jobs.start("a").failure()
     assert "needs the grant admin" in message
     assert f'"{name}"' in message
+
+
+def test_a_list_has_the_error_of_each_failed_job(jobs, broker, name):
+    jobs.define("a", name)
+    jobs.send("a")
+    jobs.start("a").run(error="row 7 has no date", permanent=True)
+    broker.wait_for(f"{name}.dlq", depth=1)
+    [failed] = jobs.call("list", name="a", state="failed").ok()["jobs"]
+    assert "row 7 has no date" in failed["error"]

@@ -53,7 +53,7 @@ func newBroker(url string, opts Options) (*broker, error) {
 		return fila.DialURL(ctx, url, opts.VHost, o)
 	}
 	followAddr(api, conn.addr)
-	queues := &queues{api: api, alive: alive, timeout: outageWait}
+	queues := &queues{api: api, alive: alive, timeout: outageWait, limits: newDeclaredLimits()}
 	log := link.Limited(cmp.Or(opts.Logger, slog.Default()))
 	return &broker{api: api, fila: conn, queues: queues, log: log, stop: stop}, nil
 }

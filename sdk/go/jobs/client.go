@@ -46,6 +46,7 @@ type Client struct {
 	backend    backend
 	broker     *broker // Nil in a fake.
 	middleware chain
+	limits     *declaredLimits
 }
 
 // backend is a [broker], or the recorder of a [Fake].
@@ -75,7 +76,7 @@ func NewClient(url string, opts *Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Client{b, b, opts.Middleware}, nil
+	return &Client{b, b, opts.Middleware, b.queues.limits}, nil
 }
 
 // SendMessage is [Definition.Send] for a result of [Definition.Prepare]. The middleware wraps the

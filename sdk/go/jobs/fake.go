@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/internal/link"
 	"tanda.invalid/tanda/manage"
 )
 
@@ -25,6 +26,7 @@ type Fake struct {
 
 	mu                    sync.Mutex
 	sent, pending, finals []fila.Message
+	deadLetters           []fila.Message // The failed jobs, as a handler of NAME.dlq gets them.
 	states                map[TrackingID]State
 	scheduled             fakeSchedules
 }
@@ -33,7 +35,7 @@ type Fake struct {
 func NewFake(middleware ...Middleware) *Fake {
 	f := &Fake{states: map[TrackingID]State{}}
 	f.scheduled.jobs = map[string]fila.Message{}
-	f.Client = &Client{backend: f, middleware: middleware}
+	f.Client = &Client{backend: f, middleware: middleware, limits: newDeclaredLimits()}
 	return f
 }
 
@@ -52,8 +54,8 @@ func (f *Fake) Schedules() map[string]fila.Message {
 }
 
 // Drain runs each recorded job once, including those that handlers send. The final jobs of batches
-// run last. Drain stops at the first error, and does not recover a panic. Create worker with the
-// fake's client.
+// run last. Drain stops at the first error, and does not recover a panic. The next call runs the
+// failed job's handler on NAME.dlq, if worker has one. Create worker with the fake's client.
 //
 // Drain fails once it has run 10,000 jobs more than were waiting, because a job that sends itself
 // would never let it return.
@@ -65,7 +67,7 @@ func (f *Fake) Drain(ctx context.Context, worker *Worker) error {
 				"was %q; the fake ignores delays, so give a job that sends itself a condition "+
 				"to stop", maxDrainedChildren, name)
 		}
-		m, ok := f.next()
+		m, ok := f.next(worker)
 		if !ok {
 			return nil
 		}
@@ -86,10 +88,22 @@ func (f *Fake) run(ctx context.Context, worker *Worker, m fila.Message) error {
 	if !ok {
 		return noHandler(name)
 	} else if err := route.run(ctx, delivery(m), manage.JobSettings{}); err != nil {
+		f.addDeadLetter(m, err)
 		return fmt.Errorf("running the job %q: %w", name, err)
 	}
 	ended = Completed
 	return nil
+}
+
+func (f *Fake) addDeadLetter(m fila.Message, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	m.Headers = maps.Clone(m.Headers)
+	m.Headers["x-dead-letter-reason"] = "rejected"
+	m.Headers["x-dead-letter-source"] = m.Queue
+	m.Headers["x-dead-letter-error"] = link.ErrorText(err)
+	m.Queue += ".dlq"
+	f.deadLetters = append(f.deadLetters, m)
 }
 
 func (f *Fake) setState(m fila.Message, state State) {
@@ -104,9 +118,15 @@ func (f *Fake) waiting() int {
 	return len(f.pending) + len(f.finals)
 }
 
-func (f *Fake) next() (m fila.Message, ok bool) {
+func (f *Fake) next(worker *Worker) (m fila.Message, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	for i, letter := range f.deadLetters {
+		if _, ok := worker.queues[letter.Queue][letter.Headers[NameHeader]]; ok {
+			f.deadLetters = slices.Delete(f.deadLetters, i, i+1)
+			return letter, true
+		}
+	}
 	for _, jobs := range []*[]fila.Message{&f.pending, &f.finals} {
 		if len(*jobs) > 0 {
 			m, *jobs = (*jobs)[0], (*jobs)[1:]

@@ -119,3 +119,29 @@ func TestTrackingIDHasTheQueueAndTheTenant(t *testing.T) {
 		}
 	}
 }
+
+func TestTheNextDrainRunsTheHandlerOfADeadLetterOnce(t *testing.T) {
+	split, dead := Define[note]("split", Queue("docs")), Define[note]("split", Queue("docs.dlq"))
+	fake := NewFake()
+	worker := NewWorker(fake.Client, nil)
+	var seen []string
+	split.Handle(worker, func(context.Context, *Job[note]) error { return errEmpty })
+	dead.Handle(worker, func(_ context.Context, job *Job[note]) error {
+		headers := job.Delivery.Headers
+		seen = append(seen, job.Args.Text, job.Tenant, headers["x-dead-letter-source"], headers["x-dead-letter-error"])
+		return nil
+	})
+	receipt, err := split.Send(t.Context(), fake.Client, note{"a"}, Tenant("acme"), Track())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []error{errEmpty, nil, nil} {
+		if err := fake.Drain(t.Context(), worker); !errors.Is(err, want) {
+			t.Fatalf("got %v, want %v", err, want)
+		}
+	}
+	state, _ := fake.Client.Status(t.Context(), receipt.TrackingID)
+	if state != Failed || !slices.Equal(seen, []string{"a", "acme", "docs", errEmpty.Error()}) {
+		t.Fatalf("the job is %v, and the handler saw %q", state, seen)
+	}
+}

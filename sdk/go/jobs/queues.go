@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"strings"
 	"sync"
@@ -27,6 +28,7 @@ type queues struct {
 	api     *manage.Client
 	alive   context.Context
 	timeout time.Duration // Limits each request, for which api would wait 30 s.
+	limits  *declaredLimits
 	reading singleflight.Group
 	cache   sync.Map // From a queue's name to its cachedSettings.
 }
@@ -76,8 +78,22 @@ func isMissing(err error) bool {
 func (q *queues) create(ctx context.Context, queue string) error {
 	ctx, cancel := q.limit(ctx)
 	defer cancel()
-	_, err := q.api.CreateQueue(ctx, queue, initialSettings(queue))
+	settings := initialSettings(queue)
+	maps.Copy(settings, q.limits.settings(queue, nil))
+	_, err := q.api.CreateQueue(ctx, queue, settings)
 	return err
+}
+
+// apply gives a queue its declared limits.
+func (q *queues) apply(ctx context.Context, queue string) error {
+	return q.ensure(ctx, queue, func() error {
+		own, err := ownSetting(ctx, q.api, queue, "throttles")
+		throttles, _ := own.([]any)
+		if changes := q.limits.settings(queue, throttles); err == nil && len(changes) > 0 {
+			err = changeSettings(ctx, q.api, queue, changes)
+		}
+		return err
+	})
 }
 
 func isRefusedLogin(err error) bool {

@@ -52,6 +52,14 @@ type setting struct {
 	Replaced   []any // The queue's earlier own values.
 }
 
+// own returns the value without the policies, which may override or extend it.
+func (s setting) own() any {
+	if s.QueueValue == nil && s.Source == "queue" {
+		return s.Value
+	}
+	return s.QueueValue
+}
+
 // complete adds the default headers, and gives the values the types of decoded JSON.
 func (s Settings) complete() (Settings, error) {
 	all := Settings{"priority-header": fila.PriorityHeader, "ttl-header": fila.TTLHeader}
@@ -105,10 +113,7 @@ func (s Settings) compare(current map[string]setting, named Settings) (changes S
 	changes = Settings{}
 	for _, name := range slices.Sorted(maps.Keys(s)) {
 		want, have := s[name], current[name]
-		if have.QueueValue == nil && have.Source == "queue" {
-			have.QueueValue = have.Value
-		}
-		if reflect.DeepEqual(want, have.Value) || reflect.DeepEqual(want, have.QueueValue) {
+		if reflect.DeepEqual(want, have.Value) || reflect.DeepEqual(want, have.own()) {
 			continue
 		}
 		changes[name] = want

@@ -94,6 +94,9 @@ const commands = (driver) => ({
     );
     return { deleted: await jobs.setSchedules(application, entries) };
   },
+  queue: ({ jobs }, _, { rate, runningPerTenant }, name) =>
+    jobs.queue(name, { rate: rate && camelKeys(rate), runningPerTenant }),
+  apply_queues: ({ jobs }) => jobs.applyQueues(),
   wait: ({ jobs }, _, { handle, timeoutMs }) =>
     jobs.wait(handle, { timeoutMs }).catch((error) => {
       if (error instanceof WaitTimeoutError) return { timed_out: true };

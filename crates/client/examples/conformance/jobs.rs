@@ -8,7 +8,8 @@ use data_encoding::BASE64;
 use serde_json::{Value, json};
 use tanda_client::Receipt;
 use tanda_client::jobs::{
-    Batch, Definition, JobError, JobMessage, JobWorker, Jobs, JobsBuilder, NewJob, ScheduleEntry,
+    Batch, Definition, JobError, JobMessage, JobWorker, Jobs, JobsBuilder, NewJob, QueueLimits,
+    ScheduleEntry,
 };
 use tanda_client::management::CancelOptions;
 use tokio::time::timeout;
@@ -47,6 +48,10 @@ impl Clients {
                 .clients
                 .insert(command.get("jobs"), Client::open(command)?),
             "define" => client()?.define(command)?,
+            "queue" => client()?
+                .jobs()
+                .queue(command.text("name"), limits(command))?,
+            "apply_queues" => client()?.jobs().apply_queues().await?,
             "start" => self.workers.start(&client()?, command)?,
             "finish" => self.workers.finish(command)?,
             "stop" => self.workers.stop(command).await?,
@@ -288,9 +293,10 @@ async fn list<A: JobArgs>(jobs: &Jobs, definition: Definition<A>, state: &str) -
         "failed" => jobs.failed(definition, usize::MAX).await?,
         _ => jobs.waiting(definition, usize::MAX).await?,
     };
-    let found = found.into_iter().map(
-        |it| json!({ "id": it.id, "args": it.args.as_ref().map(A::to_suite), "tenant": it.tenant }),
-    );
+    let found = found.into_iter().map(|it| {
+        let args = it.args.as_ref().map(A::to_suite);
+        json!({ "id": it.id, "args": args, "tenant": it.tenant, "error": it.error })
+    });
     Ok(json!({ "jobs": found.collect::<Value>() }))
 }
 
@@ -301,4 +307,17 @@ fn to_suite(mut message: JobMessage) -> Value {
 
 fn sent(receipt: Receipt, handle: Option<&str>) -> Value {
     json!({ "id": receipt.id.to_string(), "duplicate": receipt.duplicate, "handle": handle })
+}
+
+fn limits(command: Arguments<'_>) -> QueueLimits {
+    let rate = command.get("rate");
+    let set_rate = match rate.optional_text("each") {
+        Some("tenant") => QueueLimits::rate_per_tenant,
+        _ => QueueLimits::rate,
+    };
+    let running = command.number("running_per_tenant");
+    let rate = rate.number("limit").zip(rate.duration("per_ms"));
+    QueueLimits::default()
+        .with(rate, |it, (limit, per)| set_rate(it, limit, per))
+        .with(running, QueueLimits::running_per_tenant)
 }

@@ -17,7 +17,7 @@ use super::schedule_list::ScheduleList;
 use super::tracking::random_key;
 use super::{
     Batch, Definition, JobError, JobHandle, JobMessage, JobState, JobWorker, JobsBuilder,
-    ListedJob, NewJob, ScheduleEntry, Tracked,
+    ListedJob, NewJob, QueueLimits, ScheduleEntry, Tracked,
 };
 use crate::Receipt;
 use crate::log::Log;
@@ -26,7 +26,8 @@ use crate::management::{CancelOptions, ScheduleSpec};
 /// Sends, tracks and runs named jobs. Cheap to clone; clones share the connection.
 ///
 /// The client connects at first use, and tries again at the next use if that fails. It creates a
-/// missing queue, which needs the grant `admin`, and never changes an existing one.
+/// missing queue, which needs the grant `admin`, and only
+/// [`apply_queues`](Self::apply_queues) changes an existing one.
 #[derive(Clone)]
 pub struct Jobs(pub(super) Arc<Shared>);
 
@@ -61,6 +62,34 @@ impl Jobs {
             middleware,
             log,
         }))
+    }
+
+    /// Declares the limits for all workers of a queue together, without I/O. A missing queue is
+    /// created with them. A fake only checks them.
+    ///
+    /// # Errors
+    /// Fails if a limit is 0, the queue is a dead-letter queue, or it already has limits.
+    pub fn queue(&self, name: &str, limits: QueueLimits) -> Result<(), JobError> {
+        limits.check(name)?;
+        if let Backend::Broker(broker) = &self.0.backend
+            && broker.queues.get(name, false).limits.set(limits).is_err()
+        {
+            let problem = format!("the queue {name:?} already has limits; declare it once");
+            return Err(JobError::Invalid(problem));
+        }
+        Ok(())
+    }
+
+    /// Gives each declared queue its limits, and creates those that are missing. It removes no
+    /// limit, and changes no other setting. Call it in a deployment, and not in a worker.
+    ///
+    /// # Errors
+    /// Stops at the first queue whose change the broker refuses. The call is safe to repeat.
+    pub async fn apply_queues(&self) -> Result<(), JobError> {
+        match &self.0.backend {
+            Backend::Broker(broker) => Box::pin(broker.queues.apply_limits()).await,
+            Backend::Fake(_) => Ok(()),
+        }
     }
 
     /// Sends a job, and waits until it is on disk.

@@ -55,6 +55,8 @@ struct Recorded {
     drained: usize,
     /// The state of each message.
     states: Vec<JobState>,
+    /// The failed jobs, as a handler of `NAME.dlq` gets them.
+    dead_letters: Vec<JobMessage>,
 }
 
 impl Fake {
@@ -101,21 +103,33 @@ impl Fake {
     ///
     /// # Errors
     /// Stops at the first job that has no handler, or whose handler fails or panics. A handler's
-    /// error is returned unchanged. The next call continues after that job.
+    /// error is returned unchanged. The next call runs that job's handler on `NAME.dlq`, if the
+    /// worker has one, and continues after the job.
     ///
     /// Also fails once it has run 10,000 jobs that were sent during the call, and more are waiting.
     /// The fake ignores delays, so a job that sends itself again would never let it return.
     pub async fn drain(&self, worker: &JobWorker) -> Result<usize, HandlerError> {
         let dispatchers = worker.dispatchers()?;
         let mut runs = 0;
-        let runs_max = self.recorder.waiting() + FURTHER_RUNS_MAX;
+        let has_handler = |it: &JobMessage| {
+            let dispatcher = dispatchers.get(&*it.queue);
+            dispatcher.is_some_and(|found| found.handlers.contains_key(it.name()))
+        };
+        while let Some(letter) = self.recorder.take_dead_letter(has_handler) {
+            Box::pin(run(dispatchers.get(&*letter.queue), &letter)).await?;
+            runs += 1;
+        }
+        let runs_max = runs + self.recorder.waiting() + FURTHER_RUNS_MAX;
         while let Some((index, message)) = self.recorder.next() {
             let name = message.name();
             self.recorder.set_state(index, JobState::Running);
             let result = Box::pin(run(dispatchers.get(&*message.queue), &message)).await;
-            let state = match result {
+            let state = match &result {
                 Ok(()) => JobState::Completed,
-                Err(_) => JobState::Failed,
+                Err(error) => {
+                    self.recorder.add_dead_letter(message.clone(), error);
+                    JobState::Failed
+                }
             };
             self.recorder.set_state(index, state);
             result?;
@@ -173,6 +187,26 @@ impl Recorder {
         self.schedules
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn add_dead_letter(&self, mut letter: JobMessage, error: &HandlerError) {
+        let causes = [
+            ("x-dead-letter-reason", "rejected".to_owned()),
+            ("x-dead-letter-source", letter.queue.clone()),
+            ("x-dead-letter-error", error.to_string()),
+        ];
+        let headers = causes.map(|(name, value)| (name.to_owned(), value));
+        letter.headers.extend(headers);
+        letter.queue.push_str(".dlq");
+        self.lock().dead_letters.push(letter);
+    }
+
+    fn take_dead_letter(&self, is_wanted: impl Fn(&JobMessage) -> bool) -> Option<JobMessage> {
+        let mut recorded = self.lock();
+        recorded
+            .dead_letters
+            .extract_if(.., |it| is_wanted(it))
+            .next()
     }
 
     fn set_state(&self, index: usize, state: JobState) {

@@ -2,17 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use hyper::Method;
 use serde::de::IgnoredAny;
+use serde_json::Value;
+use tanda_api::settings::{self, SettingSource};
 
 use super::cached::Cached;
 use super::hosts::Hosts;
 use super::peers::Peers;
 use super::settings::Settings;
-use super::{JobError, JobMessage};
+use super::{JobError, JobMessage, QueueLimits};
 use crate::management::{Management, ManagementError};
 
 /// Older settings stay in use while they are read again.
@@ -30,6 +32,7 @@ pub(super) struct Queue {
     source: Option<Arc<Self>>,
     /// Whether a definition of this queue is unique, which decides how it is created.
     is_unique: AtomicBool,
+    pub(super) limits: OnceLock<QueueLimits>,
     settings: Cached<Arc<Settings>>,
     creation: Cached<()>,
     pub(super) workers: Arc<Peers>,
@@ -53,6 +56,7 @@ impl Queues {
                 hosts: self.hosts.clone(),
                 source,
                 is_unique: AtomicBool::new(false),
+                limits: OnceLock::new(),
                 settings: Cached::default(),
                 creation: Cached::default(),
                 workers: Arc::default(),
@@ -62,6 +66,20 @@ impl Queues {
         });
         queue.is_unique.fetch_or(is_unique, Ordering::Relaxed);
         queue
+    }
+
+    /// Gives each queue its declared limits.
+    pub(super) async fn apply_limits(&self) -> Result<(), JobError> {
+        let all: Vec<_> = {
+            let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+            known.values().cloned().collect()
+        };
+        for queue in all {
+            if let Some(&limits) = queue.limits.get() {
+                queue.create_if_missing(|| queue.apply(limits)).await?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -152,17 +170,38 @@ impl Queue {
     }
 
     async fn post(&self) -> Result<(), JobError> {
-        let name = &self.name;
-        let settings = &Settings::of_new_queue(self.is_unique.load(Ordering::Relaxed));
-        let create = |host: Management| async move {
+        let mut settings = Settings::of_new_queue(self.is_unique.load(Ordering::Relaxed));
+        if let (Some(settings), Some(limits)) = (settings.as_object_mut(), self.limits.get()) {
+            settings.extend(limits.settings(&self.name, &[]));
+        }
+        match self.write(Method::POST, &settings).await {
+            Err(error) if error.has_code("queue_exists") => Ok(()),
+            result => result,
+        }
+    }
+
+    async fn apply(&self, limits: QueueLimits) -> Result<(), JobError> {
+        let current: settings::Settings = self.hosts.get(&self.name, "settings").await?;
+        // The effective value includes the throttles of a policy.
+        let own = current.settings.get("throttles").and_then(|it| {
+            let value = (it.source == SettingSource::Queue).then_some(&it.value);
+            it.queue_value.as_ref().or(value)?.as_array()
+        });
+        let changes = limits.settings(&self.name, own.map_or(&[], Vec::as_slice));
+        if changes.is_empty() {
+            return Ok(());
+        }
+        self.write(Method::PATCH, &changes.into()).await
+    }
+
+    async fn write(&self, method: Method, settings: &Value) -> Result<(), JobError> {
+        let (name, method) = (&self.name, &method);
+        let request = |host: Management| async move {
             let path = host.path(name, "settings")?;
             let body = Some(settings.clone());
-            host.http.call(Method::POST, &path, body).await
+            host.http.call(method.clone(), &path, body).await
         };
-        match self.hosts.change(create).await {
-            Err(error) if error.has_code("queue_exists") => Ok(()),
-            result => result.map(|IgnoredAny| ()),
-        }
+        self.hosts.change(request).await.map(|IgnoredAny| ())
     }
 }
 

@@ -14,4 +14,6 @@ var (
 	FollowAddr any
 	// QueueNames is the function queueNames of package manage.
 	QueueNames any
+	// OwnSetting and ChangeSettings are the functions of those names in package manage.
+	OwnSetting, ChangeSettings any
 )

@@ -128,6 +128,16 @@ var jobsCommands = map[string]command{
 		deleted, err := h.client.SetSchedules(ctx, a.string("application"), entries...)
 		return object{"deleted": deleted}, err
 	},
+	"jobs.queue": func(_ context.Context, a object) (object, error) {
+		rate := a.object("rate")
+		return nil, jobsOf(a).client.Queue(a.string("name"), jobs.Limits{
+			Rate:             jobs.Rate{Limit: rate.int("limit"), Per: rate.ms("per_ms"), EachTenant: rate["each"] == "tenant"},
+			RunningPerTenant: a.int("running_per_tenant"),
+		})
+	},
+	"jobs.apply_queues": func(ctx context.Context, a object) (object, error) {
+		return nil, jobsOf(a).client.ApplyQueues(ctx)
+	},
 	"jobs.wait": func(ctx context.Context, a object) (object, error) {
 		ctx, cancel := context.WithTimeout(ctx, a.ms("timeout_ms"))
 		defer cancel()
@@ -154,7 +164,11 @@ var jobsCommands = map[string]command{
 		}
 		found, err := list(ctx, jobsOf(a).client, 1000)
 		return object{"jobs": each(found, func(j jobs.Listed[jobArgs]) object {
-			return object{"id": j.ID, "args": j.Args, "tenant": j.Tenant}
+			job := object{"id": j.ID, "args": j.Args, "tenant": j.Tenant}
+			if cause := j.Message.DeadLetter; cause != nil {
+				job["error"] = cause.Error
+			}
+			return job
 		})}, err
 	},
 	"jobs.close": func(ctx context.Context, a object) (object, error) {

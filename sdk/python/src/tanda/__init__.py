@@ -26,7 +26,7 @@ from ._errors import (
 from ._future import Future
 from ._options import Options, State
 from .fila import PermanentError
-from .jobs import AsyncJob, AsyncJobs, Job, Jobs
+from .jobs import AsyncJob, AsyncJobs, Job, Jobs, Rate
 
 __version__ = "0.2.0"
 
@@ -46,6 +46,7 @@ __all__ = [
     "Options",
     "PermanentError",
     "ProtocolError",
+    "Rate",
     "ServerError",
     "StaleDeliveryError",
     "State",

@@ -217,6 +217,17 @@ async def set_schedules(
     return {"deleted": await context.call(jobs.jobs.set_schedules, application, entries)}
 
 
+async def queue(
+    context: Context, jobs: _Handle, name: str, rate: Any = None, **limits: int
+) -> None:
+    rate = rate and tanda.Rate(rate["limit"], per=rate["per_ms"] / 1000, each=rate["each"])
+    jobs.jobs.queue(name, rate=rate, **limits)
+
+
+async def apply_queues(context: Context, jobs: _Handle) -> None:
+    await context.call(jobs.jobs.apply_queues)
+
+
 async def wait(context: Context, jobs: _Handle, handle: str, timeout_ms: int) -> object:
     try:
         return {"state": await context.call(jobs.jobs.wait, handle, timeout_ms / 1000)}
@@ -234,7 +245,7 @@ async def cancel(context: Context, jobs: _Handle, handle: str, **flags: bool) ->
 
 async def list_jobs(context: Context, jobs: _Handle, name: str, state: str) -> object:
     found = await context.call(getattr(jobs.definitions[name], state))
-    return {"jobs": [{"id": str(it.id), "args": it.args, "tenant": it.tenant} for it in found]}
+    return {"jobs": [vars(it) | {"id": str(it.id)} for it in found]}
 
 
 async def start(

@@ -6,7 +6,13 @@ import type { Management } from "../management/client.js";
 import type { Batch } from "./batch.js";
 import type { Dispatcher } from "./dispatcher.js";
 import type { Reference } from "./keys.js";
-import type { CancelJobOptions, JobMessage, JobStatus, JobWorkerOptions } from "./model.js";
+import type {
+  CancelJobOptions,
+  JobMessage,
+  JobStatus,
+  JobWorkerOptions,
+  QueueLimits,
+} from "./model.js";
 import type { Change, ScheduledJob } from "./schedules.js";
 
 export interface StoredJob {
@@ -30,6 +36,9 @@ export interface Backend {
     cancel(job: Reference, options: CancelJobOptions): Promise<boolean>;
     list(queue: string, name: string, state: "waiting" | "failed"): AsyncIterable<StoredJob>;
   };
+  /** What the application has declared, by queue. */
+  readonly limits: Map<string, QueueLimits>;
+  applyLimits(): Promise<void>;
   client(): Promise<FilaClient>;
   send(message: JobMessage, signal?: AbortSignal): Promise<Sent>;
   sendBatch(batch: Batch): Promise<void>;

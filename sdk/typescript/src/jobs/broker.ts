@@ -17,7 +17,7 @@ import type { Batch } from "./batch.js";
 import type { Dispatcher } from "./dispatcher.js";
 import { Endpoint } from "./endpoint.js";
 import { Lookup } from "./lookup.js";
-import type { JobMessage, JobsOptions, JobWorkerOptions } from "./model.js";
+import type { JobMessage, JobsOptions, JobWorkerOptions, QueueLimits } from "./model.js";
 import { Queues } from "./queues.js";
 import type { Change } from "./schedules.js";
 import { SendDeadline } from "./send-deadline.js";
@@ -27,6 +27,8 @@ import { WorkerGroup } from "./worker-group.js";
 export class Broker implements Backend {
   readonly management: Management;
   readonly lookup: Lookup;
+
+  readonly limits = new Map<string, QueueLimits>();
 
   readonly #endpoint: Endpoint;
   readonly #queues: Queues;
@@ -43,12 +45,16 @@ export class Broker implements Backend {
 
   constructor(options: JobsOptions, log: Log) {
     this.#endpoint = new Endpoint(options);
-    this.#queues = new Queues(this.#endpoint);
+    this.#queues = new Queues(this.#endpoint, this.limits);
     this.#log = log;
     this.#waitMs = options.waitMs ?? WAIT_MS_DEFAULT;
     this.#onStatus = options.onStatus;
     this.management = new Management(this.#endpoint, { vhost: options.vhost, log: options.log });
     this.lookup = new Lookup(this.#endpoint, this.management, this.#queues);
+  }
+
+  applyLimits(): Promise<void> {
+    return this.#queues.applyLimits();
   }
 
   client(): Promise<FilaClient> {

@@ -21,6 +21,7 @@ import { Broker } from "./broker.js";
 import { type JobDefinition, tenantOf, UNIQUE_HEADER, uniqueQueues } from "./definition.js";
 import { Dispatcher } from "./dispatcher.js";
 import { parseHandle } from "./keys.js";
+import { validLimits } from "./limits.js";
 import { sendInWindows } from "./many.js";
 import type * as model from "./model.js";
 import { MESSAGE_OPTIONS, SCHEDULE_OPTIONS } from "./options.js";
@@ -80,6 +81,25 @@ export class Jobs {
   /** Returns the Fila client, which `close` closes. */
   client(): Promise<FilaClient> {
     return this.#backend.client();
+  }
+
+  /**
+   * Declares the limits for all workers of a queue together, without I/O. A missing queue is
+   * created with them. Only `applyQueues` changes an existing queue.
+   */
+  queue(name: string, limits: model.QueueLimits = {}): void {
+    if (this.#backend.limits.has(name)) {
+      throw new TypeError(`the queue "${name}" already has limits; declare it once`);
+    }
+    this.#backend.limits.set(name, validLimits(name, limits));
+  }
+
+  /**
+   * Gives each declared queue its limits, and creates those that are missing. It removes no limit,
+   * and changes no other setting. Call this in a deployment, and not in a worker.
+   */
+  applyQueues(): Promise<void> {
+    return this.#sending(() => this.#backend.applyLimits());
   }
 
   /** Sends a job, and resolves once it is on disk. */

@@ -224,3 +224,11 @@ export interface ListedJob<Args> {
   /** Why the job failed. */
   error?: string;
 }
+
+/** The limits for all workers of a queue together; see `Jobs.queue`. */
+export interface QueueLimits {
+  /** At most `limit` jobs start in any period of `perMs`. By default, `each` is `"queue"`. */
+  rate?: { limit: number; perMs: number; each?: "queue" | "tenant" };
+  /** The most jobs of one tenant that run at a time. */
+  runningPerTenant?: number;
+}

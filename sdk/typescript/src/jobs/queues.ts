@@ -3,10 +3,12 @@ import { TandaError } from "../core/errors.js";
 import { hasCode } from "../fila/errors.js";
 import { JOB_HEADER, PRIORITY_HEADER, TTL_HEADER } from "../fila/message.js";
 import { isRefusal, ManagementError } from "../management/errors.js";
+import { ownValue, type Setting } from "../management/settings.js";
 import { COST_HEADER, UNIQUE_HEADER, uniqueQueues } from "./definition.js";
 import type { Endpoint } from "./endpoint.js";
 import { isHostFailure } from "./hosts.js";
-import type { JobMessage } from "./model.js";
+import { settingsOf } from "./limits.js";
+import type { JobMessage, QueueLimits } from "./model.js";
 import type { SendDeadline } from "./send-deadline.js";
 
 const CACHE_MS = 60_000;
@@ -63,12 +65,27 @@ export type JobSettings = Record<Exclude<Feature, "has_idempotency_keys">, strin
 /** Creates missing queues, and caches their settings. */
 export class Queues {
   readonly #endpoint: Endpoint;
+  readonly #limits: ReadonlyMap<string, QueueLimits>;
   readonly #cache = new Map<string, { settings: JobSettings; expiresAt: number }>();
   readonly #reads = new Map<string, Promise<JobSettings>>();
   readonly #creations = new Map<string, Promise<void>>();
 
-  constructor(endpoint: Endpoint) {
+  constructor(endpoint: Endpoint, limits: ReadonlyMap<string, QueueLimits> = new Map()) {
     this.#endpoint = endpoint;
+    this.#limits = limits;
+  }
+
+  async applyLimits(): Promise<void> {
+    for (const [queue, limits] of this.#limits) {
+      const path = `${this.#endpoint.queuePath(queue)}/settings`;
+      const read = () => this.#endpoint.request<{ settings: { throttles: Setting } }>("GET", path);
+      const { settings } = await this.creating(queue, read);
+      const throttles = ownValue(settings.throttles) as { name: string }[] | null;
+      const changes = settingsOf(queue, limits, throttles ?? []);
+      if (Object.keys(changes).length > 0) {
+        await this.#endpoint.request("PATCH", path, undefined, changes);
+      }
+    }
   }
 
   /** Runs `work`. If the queue is missing, this creates it and runs `work` once more. */
@@ -168,7 +185,8 @@ export class Queues {
 
   async #post(queue: string): Promise<void> {
     const path = `${this.#endpoint.queuePath(queue)}/settings`;
-    const settings = { ...NEW_QUEUE, ...(uniqueQueues.has(queue) && UNIQUE) };
+    const limits = settingsOf(queue, this.#limits.get(queue));
+    const settings = { ...NEW_QUEUE, ...(uniqueQueues.has(queue) && UNIQUE), ...limits };
     await this.#endpoint.request("POST", path, undefined, settings).catch((error) => {
       if (!isRefusal(error, "queue_exists")) throw error;
     });

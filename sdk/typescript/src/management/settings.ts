@@ -23,8 +23,8 @@ export function compare(wanted: Settings, current: Record<string, Setting>, upda
   const changes: Settings = {};
   const conflicts: string[] = [];
   for (const [name, want] of Object.entries({ ...DEFAULTS, ...wanted })) {
-    const { value = null, source, queue_value, replaced = [] } = current[name] ?? {};
-    const own = queue_value ?? (source === "queue" ? value : null);
+    const { value = null, replaced = [] } = current[name] ?? {};
+    const own = ownValue(current[name]);
     const matching = [value, own, ...(update ? [] : replaced)];
     if (matching.some((it) => isDeepStrictEqual(want, it))) continue;
     changes[name] = want;
@@ -34,4 +34,9 @@ export function compare(wanted: Settings, current: Record<string, Setting>, upda
     else conflicts.push(`${name} is ${JSON.stringify(value)}, not ${JSON.stringify(want)}`);
   }
   return { changes, conflicts };
+}
+
+/** Returns a setting's value without the policies, which may override or extend it. */
+export function ownValue(setting: Setting | undefined): unknown {
+  return setting?.queue_value ?? (setting?.source === "queue" ? (setting.value ?? null) : null);
 }

@@ -31,20 +31,27 @@ export class TestJobs extends Jobs {
 
   /**
    * Runs each waiting job once, and then the jobs that those send, through the middleware. If a
-   * handler throws, its job fails and `drain` throws that error. A postponed job waits for the next
-   * call. Without `handlers`, the call uses those that were passed to `start`. The call throws
-   * once it has run 10,000 jobs that were sent during it.
+   * handler throws, its job fails and `drain` throws that error. The next call runs the job's
+   * handler on `NAME.dlq`, if it has one, and the postponed jobs. Without `handlers`, the call uses
+   * those that were passed to `start`. It throws once it has run 10,000 jobs that were sent during
+   * it.
    */
   async drain(handlers?: readonly JobHandler[]): Promise<void> {
     const dispatchers = handlers ? this.dispatchers(handlers) : [...this.#memory.dispatchers];
     const earlier = this.sent.length;
     let followUpRuns = 0;
+    const dispatcherOf = (job: SentJob) =>
+      dispatchers.find((it) => it.queue === job.message.queue && it.has(job.name));
+    const runDeadLetter = async (job: SentJob) => {
+      const letter = this.#memory.deadLetters.get(job);
+      const dispatcher = letter?.state === "waiting" && dispatcherOf(letter);
+      if (dispatcher) await run(this.#memory, letter, dispatcher);
+    };
     // The iteration also visits the jobs that the handlers add.
     for (const [index, job] of this.sent.entries()) {
+      await runDeadLetter(job);
       if (job.state !== "waiting") continue;
-      const dispatcher = dispatchers.find(
-        (it) => it.queue === job.message.queue && it.has(job.name),
-      );
+      const dispatcher = dispatcherOf(job);
       if (!dispatcher) {
         throw new TandaError(`the job "${job.name}" has no handler; pass one to drain`);
       }
@@ -55,21 +62,23 @@ export class TestJobs extends Jobs {
             "drain ignores delays, so let a job that sends itself stop in this test",
         );
       }
-      await run(job, dispatcher);
+      await run(this.#memory, job, dispatcher);
+      await runDeadLetter(job);
     }
   }
 }
 
-async function run(job: SentJob, dispatcher: Dispatcher): Promise<void> {
+async function run(memory: Memory, job: SentJob, dispatcher: Dispatcher): Promise<void> {
   const delivery = new TestDelivery({ ...job.message, id: job.id });
   job.state = "running";
   try {
     checkResult(await dispatcher.handle(delivery, new AbortController()));
   } catch (error) {
-    Object.assign(job, { state: "failed", error: errorText(error) });
+    memory.fail(job, errorText(error));
     throw error;
   }
-  const { kind = "ack" } = delivery.settlement ?? {};
+  const { settlement = { kind: "ack" } } = delivery;
   if (job.state !== "running") return;
-  job.state = kind === "ack" ? "completed" : kind === "reject" ? "failed" : "waiting";
+  if (settlement.kind === "reject") memory.fail(job, settlement.reason);
+  else job.state = settlement.kind === "ack" ? "completed" : "waiting";
 }

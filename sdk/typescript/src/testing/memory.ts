@@ -7,7 +7,7 @@ import type { Backend, ExistingSchedule } from "../jobs/backend.js";
 import type { Batch } from "../jobs/batch.js";
 import type { Dispatcher } from "../jobs/dispatcher.js";
 import { parseExact } from "../jobs/integers.js";
-import type { JobMessage, JobStatus } from "../jobs/model.js";
+import type { JobMessage, JobStatus, QueueLimits } from "../jobs/model.js";
 import { APPLICATION_HEADER, type Change, conflictOf } from "../jobs/schedules.js";
 import { Management } from "../management/client.js";
 import { ManagementError } from "../management/errors.js";
@@ -27,6 +27,9 @@ export interface SentJob extends JobStatus {
 export class Memory implements Backend {
   readonly sent: SentJob[] = [];
   readonly schedules = new Map<string, ScheduleSpec & { job: JobMessage }>();
+  readonly limits = new Map<string, QueueLimits>();
+  /** For each failed job, its copy that a handler of `NAME.dlq` gets. */
+  readonly deadLetters = new Map<SentJob, SentJob>();
   readonly dispatchers = new Set<Dispatcher>();
   /** The jobs whose idempotency keys are free again. */
   readonly #forgotten = new WeakSet<SentJob>();
@@ -90,6 +93,21 @@ export class Memory implements Backend {
     }));
   }
 
+  fail(job: SentJob, error: string): void {
+    Object.assign(job, { state: "failed", error });
+    const { queue } = job.message;
+    const headers = {
+      ...job.message.headers,
+      "x-dead-letter-reason": "rejected",
+      "x-dead-letter-source": queue,
+      "x-dead-letter-error": error,
+    };
+    const message = { ...job.message, queue: `${queue}.dlq`, headers };
+    this.deadLetters.set(job, { ...job, state: "waiting", message });
+  }
+
+  async applyLimits(): Promise<void> {}
+
   async checkOptions(): Promise<void> {}
 
   async deleteSchedule(queue: string, name: string): Promise<void> {
@@ -120,6 +138,7 @@ export class Memory implements Backend {
   async *#list(queue: string, name: string, state: string) {
     for (const job of this.sent) {
       if (job.message.queue !== queue || job.name !== name || job.state !== state) continue;
+      if (this.deadLetters.get(job)?.state === "completed") continue;
       const { id, tenant, message, error } = job;
       yield { id, tenant, payload: message.payload, ...(error && { error }) };
     }

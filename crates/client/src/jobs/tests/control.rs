@@ -89,3 +89,29 @@ async fn the_fake_keeps_the_schedule_of_another_tenant_or_job() {
     }
     assert_eq!(fake.schedules()["a"].fairness_key, "acme");
 }
+
+#[tokio::test]
+async fn the_next_drain_runs_the_handler_of_a_dead_letter_once() {
+    const LIVE: Definition<Page> = Definition::new("split").queue("docs");
+    const DEAD: Definition<Page> = Definition::new("split").queue("docs.dlq");
+    let fake = Jobs::builder().fake();
+    let worker = fake.jobs().worker();
+    let worker = worker.handle(LIVE, |_| async { Err("no text".into()) });
+    let worker = worker.handle(DEAD, |job| async move {
+        let header = |name| job.delivery().header(name);
+        assert_eq!(header("x-dead-letter-source"), Some("docs"));
+        assert_eq!(header("x-dead-letter-error"), Some("no text"));
+        assert_eq!(job.tenant(), "acme");
+        Ok(())
+    });
+    let job = LIVE.job(&page(1)).tenant("acme");
+    let sent = fake.jobs().send_tracked(job).await.unwrap();
+    assert_eq!(
+        fake.drain(&worker).await.unwrap_err().to_string(),
+        "no text"
+    );
+    assert_eq!(fake.drain(&worker).await.unwrap(), 1);
+    assert_eq!(fake.drain(&worker).await.unwrap(), 0);
+    let state = fake.jobs().status(&sent.handle).await.unwrap();
+    assert_eq!(state, JobState::Failed);
+}

@@ -16,6 +16,7 @@ from ._asyncio import AsyncDefinition, AsyncJobs
 from ._blocking import Definition, Jobs
 from ._control import JobState, StoredJob
 from ._job import AsyncJob, Job
+from ._limits import Rate
 from ._many import SendManyError
 from ._middleware import Middleware, Send
 from ._registry import Sent
@@ -36,6 +37,7 @@ __all__ = [
     "JobState",
     "Jobs",
     "Middleware",
+    "Rate",
     "ScheduleEntry",
     "Send",
     "SendManyError",

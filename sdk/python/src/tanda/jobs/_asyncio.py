@@ -114,6 +114,10 @@ class AsyncJobs(Registry):
             declared.entries[name] = await self._chain.prepare_schedule_async(entry)
         return await self._sender.in_thread(self._control.set_schedules, declared)
 
+    async def apply_queues(self) -> None:
+        """See `Jobs.apply_queues`."""
+        await self._sender.in_thread(self._control.apply_queues)
+
     async def run(self, **options: Unpack[WorkerOptions]) -> None:
         """See `Jobs.run`. Cancelling the call stops the worker without waiting for it."""
         await run_async_group(Group([self.start(**options)]))

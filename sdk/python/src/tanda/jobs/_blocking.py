@@ -159,6 +159,14 @@ class Jobs(Registry):
             declared.entries[name] = self._chain.prepare_schedule(entry)
         return self._control.set_schedules(declared)
 
+    def apply_queues(self) -> None:
+        """Give each queue the limits that `queue` has declared, and create the missing ones.
+
+        The call removes no limit, and changes no other setting. Use it in a deployment, and not in
+        a worker.
+        """
+        self._control.apply_queues()
+
     def run(self, **options: Unpack[WorkerOptions]) -> None:
         """Run jobs until a signal; see `tanda.jobs.WorkerOptions` and `fila.run_workers`.
 

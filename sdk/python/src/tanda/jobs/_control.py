@@ -52,12 +52,17 @@ class StoredJob:
     tenant: str
     args: dict[str, Any] | None = field(repr=False)
     """None if the arguments are unknown, cannot be decoded, or exceed 1 MiB."""
+    error: str | None = None
+    """The last error of a failed job, or else the reason for its dead letter."""
 
 
 class Control:
     def __init__(self, management: Management, queues: Queues) -> None:
         self._management = management
         self._queues = queues
+
+    def apply_queues(self) -> None:
+        self._queues.apply_limits()
 
     def schedule(self, entry: ScheduleEntry) -> None:
         self._put(entry, self._queues.adapt(entry.message))
@@ -110,7 +115,7 @@ class Control:
                     "set dead-letter-queue, or add the grant to consume from it"
                 )
             found = (
-                stored(spec, UUID(it["id"]), it["fairness_key"], b64decode(it["payload"]))
+                _stored(spec, it, failed)
                 for name in spec.names
                 for it in self._peek(queue, query | {"header": f"{NAME_HEADER}:{name}"})
                 if failed or it["state"] not in _STATES
@@ -188,8 +193,11 @@ class Control:
         return queues.cached(queue) or queues.settings(queue, monotonic())
 
 
-def stored(spec: Spec, id: UUID, tenant: str, payload: bytes) -> StoredJob:
+def _stored(spec: Spec, message: Any, failed: bool) -> StoredJob:
     try:
-        return StoredJob(id, spec.name, tenant, spec.signature.decode(payload))
+        args = spec.signature.decode(b64decode(message["payload"]))
     except ValueError:
-        return StoredJob(id, spec.name, tenant, None)
+        args = None
+    cause = (failed and message.get("dead_letter")) or {}
+    error = cause.get("error") or cause.get("reason")
+    return StoredJob(UUID(message["id"]), spec.name, message["fairness_key"], args, error)

@@ -11,7 +11,9 @@ from .._options import PRIORITY_HEADER, TTL_HEADER
 from ..fila import ErrorCode, Message
 from ..management import Management
 from ..management._records import decode_record
+from ..management._settings import own_value
 from ._format import BATCH_HEADER, COST_HEADER, NAME_HEADER, UNIQUE_HEADER
+from ._limits import Limits
 from ._shared import SharedCalls
 from ._wait import Wait
 
@@ -74,6 +76,7 @@ class Queues:
     def __init__(self, management: Management) -> None:
         self.with_unique: set[str] = set()
         """The queues that need an ordering key when they are created."""
+        self.limits: dict[str, Limits] = {}
         self._management = management
         self._cache: dict[str, _Cached] = {}
         self._reads: SharedCalls[_Cached] = SharedCalls()
@@ -144,6 +147,15 @@ class Queues:
         creation = self._creations.start(partial(self._create, queue), queue)
         (wait or Wait()).result(creation, f"the creation of the queue {queue!r}")
 
+    def apply_limits(self) -> None:
+        http = self._management._http
+        for queue, limits in list(self.limits.items()):
+            self.ensure(queue, monotonic())
+            path = f"{self._management._path(queue)}/settings"
+            throttles = http.fetch("GET", path, lambda it: own_value(it["settings"]["throttles"]))
+            if settings := limits.settings(throttles or ()):
+                http.request("PATCH", path, settings)
+
     def _refresh(self, queue: str) -> _Cached:
         start = monotonic()
         try:
@@ -162,6 +174,8 @@ class Queues:
         try:
             if source == queue:
                 settings = _NEW_QUEUE | (_UNIQUE if queue in self.with_unique else {})
+                if limits := self.limits.get(queue):
+                    settings |= limits.settings()
                 path = f"{self._management._path(queue)}/settings"
                 self._management._http.request("POST", path, settings)
             else:

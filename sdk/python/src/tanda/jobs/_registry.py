@@ -15,10 +15,11 @@ from ._chain import SendChain
 from ._control import Control
 from ._dispatcher import Dispatcher
 from ._format import Handle
+from ._limits import Limits, Rate
 from ._middleware import Middleware
 from ._queues import Queues
 from ._roster import Roster
-from ._spec import Spec, check_names
+from ._spec import Spec, check_names, require_name
 from ._tenant_runs import TenantRuns
 from ._worker import WorkerOptions
 
@@ -72,6 +73,22 @@ class Registry:
         self._runs = TenantRuns()
         self._on_worker_start: dict[Callable[[], object], int | None] = {}
         """For each function, the process in which it has run."""
+
+    def queue(
+        self, name: str, *, rate: Rate | None = None, running_per_tenant: int | None = None
+    ) -> None:
+        """Declare the limits for all workers of a queue together. The call does no I/O.
+
+        A missing queue is created with them. Only `apply_queues` changes an existing queue.
+        """
+        require_name("the queue's name", name)
+        if name.endswith(".dlq"):
+            raise InvalidArgumentError(
+                f"{name!r} is a dead-letter queue; set its limits in a policy"
+            )
+        if name in self._queues.limits:
+            raise InvalidArgumentError(f"the queue {name!r} already has limits; declare it once")
+        self._queues.limits[name] = Limits(name, rate, running_per_tenant)
 
     def on_worker_start[F: Callable[[], object]](self, function: F) -> F:
         """Decorate a function that runs once in each process, before its first worker starts.

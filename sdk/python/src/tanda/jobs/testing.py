@@ -11,15 +11,16 @@ import builtins
 import contextvars
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, NoReturn, Self
 from uuid import UUID, uuid4
 
 from .._arguments import Duration, Key
 from .._errors import ManagementError, TandaError
 from ..fila import Message, Receipt
+from ..fila._failure import describe
 from ..fila._handler import run_async, run_blocking
-from ..fila.testing import AsyncFakeDelivery, FakeDelivery
+from ..fila.testing import AsyncFakeDelivery, FakeDelivery, Settlement
 from ..management import JobBatch
 from ._asyncio import AsyncJobs
 from ._batch import Batch
@@ -32,7 +33,6 @@ from ._spec import Spec
 
 __all__ = ["AsyncFakeJobs", "FakeJobs", "RecordedJob"]
 
-_SETTLED: dict[str, JobState] = {"ack": "completed", "reject": "failed"}
 _MAX_FURTHER_RUNS = 10_000
 
 
@@ -48,6 +48,8 @@ class RecordedJob:
     """Has the queue, the delay and the headers."""
     state: JobState = "waiting"
     id: UUID = field(default_factory=uuid4, compare=False)
+    error: str | None = None
+    """Why the job has failed."""
 
 
 class _Broker:
@@ -57,6 +59,8 @@ class _Broker:
         self.sent: list[RecordedJob] = []
         self.schedules: dict[str, RecordedJob] = {}
         self._specs = specs
+        self._dead_letters: dict[UUID, RecordedJob] = {}
+        """For each failed job, its copy that a handler of `NAME.dlq` gets."""
         self._forgotten: set[UUID] = set()
         """The jobs whose idempotency keys are free again."""
 
@@ -87,6 +91,29 @@ class _Broker:
             self.send(message)
         count = len(batch.messages)
         return JobBatch(batch.name, batch.tenant, "closed", count, count, 0, 0, 0, 0, None, True)
+
+    def fail(self, job: RecordedJob, error: str) -> None:
+        job.state, job.error = "failed", error
+        source = job.message.queue
+        headers = dict(job.message.headers or {})
+        headers["x-dead-letter-reason"] = "rejected"
+        headers |= {"x-dead-letter-source": source, "x-dead-letter-error": error}
+        spec = self._specs.get((f"{source}.dlq", headers[NAME_HEADER]))
+        if spec and spec.has_handler:
+            message = replace(job.message, queue=spec.queue, headers=headers)
+            self._dead_letters[job.id] = replace(job, message=message, state="waiting")
+
+    def waiting(self) -> Iterator[RecordedJob]:
+        """Yield each waiting job and then its dead letter, also those that arrive meanwhile."""
+        for job in self.sent:
+            if job.state == "waiting":
+                yield job
+            letter = self._dead_letters.get(job.id)
+            if job.state == "failed" and letter and letter.state == "waiting":
+                yield letter
+
+    def apply_queues(self) -> None:
+        pass
 
     def schedule(self, entry: ScheduleEntry) -> None:
         name, job = entry.name, self._record(entry.message)
@@ -123,8 +150,9 @@ class _Broker:
 
     def list(self, spec: Spec, failed: bool, tenant: Key | None, limit: int) -> list[StoredJob]:
         return [
-            StoredJob(it.id, it.name, it.tenant, it.args)
+            StoredJob(it.id, it.name, it.tenant, it.args, it.error)
             for it in self.sent
+            if self._dead_letters.get(it.id, it).state != "completed"
             if self.spec(it.message) is spec and it.state == ("failed" if failed else "waiting")
             if tenant is None or it.tenant == str(tenant)
         ][:limit]
@@ -144,6 +172,16 @@ class _Broker:
         in_queue = (it for it in self.sent if it.message.queue == queue)
         with_key = (it for it in in_queue if it.message.idempotency_key == key)
         return next((it for it in with_key if it.id not in self._forgotten), None)
+
+
+class _NoHttp:
+    """Stands in for the connections of `jobs.management`."""
+
+    def close(self) -> None:
+        pass
+
+    def __getattr__(self, name: str) -> NoReturn:
+        raise TandaError("a fake has no management client; test this code with a broker")
 
 
 class _AsyncSender:
@@ -177,15 +215,18 @@ class _Fake:
         parts = {"_sender": sender, "_control": self._broker, "_worker_arguments": _refuse_worker}
         self._real = {name: getattr(self._jobs, name) for name in parts}
         vars(self._jobs).update(parts)
+        self._management = self._jobs._queues._management
+        self._real_http = self._management._http
+        vars(self._management).update(_http=_NoHttp())
         return self
 
     def __exit__(self, *_: object) -> None:
         vars(self._jobs).update(self._real)
+        self._management._http = self._real_http
 
     def _waiting(self) -> Iterator[tuple[RecordedJob, Dispatcher]]:
-        limit = sum(it.state == "waiting" for it in self.sent) + _MAX_FURTHER_RUNS
-        # The list grows while handlers send jobs.
-        for runs, job in enumerate(it for it in self.sent if it.state == "waiting"):
+        limit = len(builtins.list(self._broker.waiting())) + _MAX_FURTHER_RUNS
+        for runs, job in enumerate(self._broker.waiting()):
             if runs == limit:
                 raise TandaError(
                     f"`drain` has run {_MAX_FURTHER_RUNS:,} jobs that other jobs sent, and the job "
@@ -205,13 +246,13 @@ class FakeJobs(_Fake):
     def drain(self) -> None:
         """Run each waiting job once on this thread, and then the jobs that it has sent.
 
-        A handler's error fails its job and ends the call. A postponed job waits for the next call.
-        A declared job never runs. The call fails after 10,000 runs of jobs that were sent during
-        it.
+        A handler's error fails its job and ends the call. The next call runs the job's handler on
+        `NAME.dlq`, if it has one, and the postponed jobs. A declared job never runs. The call fails
+        after 10,000 runs of jobs that were sent during it.
         """
         for job, dispatcher in self._waiting():
             delivery = FakeDelivery(job.message)
-            with _running(job, delivery):
+            with _running(self._broker, job, delivery):
                 contextvars.copy_context().run(run_blocking, dispatcher.handle, delivery)
 
 
@@ -225,19 +266,27 @@ class AsyncFakeJobs(_Fake):
         """See `FakeJobs.drain`. Each job runs in its own task."""
         for job, dispatcher in self._waiting():
             delivery = AsyncFakeDelivery(job.message)
-            with _running(job, delivery):
+            with _running(self._broker, job, delivery):
                 await asyncio.create_task(run_async(dispatcher.handle_async, delivery))
 
 
 @contextmanager
-def _running(job: RecordedJob, delivery: FakeDelivery | AsyncFakeDelivery) -> Iterator[None]:
+def _running(
+    broker: _Broker, job: RecordedJob, delivery: FakeDelivery | AsyncFakeDelivery
+) -> Iterator[None]:
     delivery.id, job.state = job.id, "running"
     try:
         yield
-    except BaseException:
-        job.state = "failed"
+    except BaseException as error:
+        broker.fail(job, describe(error))
         raise
-    job.state = _SETTLED.get(it.action, "waiting") if (it := delivery.settlement) else "completed"
+    match delivery.settlement:
+        case None | Settlement(action="ack"):
+            job.state = "completed"
+        case Settlement(action="reject", error=reason):
+            broker.fail(job, reason)
+        case _:
+            job.state = "waiting"
 
 
 def _existing(name: str, job: RecordedJob) -> Existing:

@@ -37,10 +37,13 @@ def changes(queue: Any, settings: Mapping[str, object], update: bool) -> dict[st
     return patch
 
 
+def own_value(found: Any) -> Any:
+    """Return a setting's value without the policies, which may override or extend it."""
+    return found.get("queue_value", found["value"] if found.get("source") == "queue" else None)
+
+
 def _current(found: Any) -> list[object]:
-    # `queue_value` is the queue's own value, where a policy overrides it.
-    own = found.get("queue_value", found["value"] if found.get("source") == "queue" else None)
-    return [own, found.get("value")]
+    return [own_value(found), found.get("value")]
 
 
 def _among(wanted: object, values: list[object]) -> bool:
