@@ -18,7 +18,7 @@ def settings_of(broker, queue):
 def limits_of(broker, queue):
     """The limit of each throttle, including those of policies, and that of a tenant's running jobs."""
     settings = settings_of(broker, queue)
-    throttles = {it["name"]: it["limits"][0]["max_deliveries"] for it in settings["throttles"]["value"] or ()}
+    throttles = {it["name"]: it["max_deliveries"] for it in settings["throttles"]["value"] or ()}
     return throttles, settings["max-in-flight-per-key"]["value"]
 
 
@@ -59,7 +59,7 @@ def test_a_limit_holds_over_a_backlog(jobs, broker, name, limits, tenants):
     jobs.call("apply_queues").ok()
     worker = jobs.start("a", concurrency=4)
     assert sorted(worker.next()["tenant"] for _ in tenants) == tenants
-    broker.wait_for(name, in_flight=len(tenants), depth=4)
+    broker.wait_for(name, in_flight=len(tenants), depth=4 - len(tenants))
 
 
 def test_only_apply_queues_changes_a_queue_and_only_the_declared_limits(jobs, broker, name):
@@ -77,7 +77,10 @@ def test_only_apply_queues_changes_a_queue_and_only_the_declared_limits(jobs, br
 
     jobs.call("apply_queues").ok()
     after = settings_of(broker, name)
-    assert {it for it in after if after[it]["value"] != before[it]["value"]} == {"throttles"}
+    changed = {it for it in after if after[it] != before[it]}
+    # A throttle for each tenant implies a default of the setting `fairness-key`.
+    assert changed == {"throttles", "fairness-key"}
+    has(after["fairness-key"], source="default")
     jobs.call("apply_queues").ok()
     assert settings_of(broker, name) == after
     broker.api(f"policies/%2F/{name}", "DELETE")
