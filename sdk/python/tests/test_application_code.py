@@ -7,7 +7,7 @@ import logging
 import subprocess
 import sys
 import threading
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 import pytest
@@ -15,7 +15,7 @@ from peer import TIMEOUT, until
 from queue_peer import queue_peer
 
 import tanda
-from tanda import _log, fila
+from tanda import _log, _pipeline, fila
 from tanda._reconnector import Reconnector
 from tanda.fila._batcher import Batcher
 from tanda.fila._job import Job
@@ -85,6 +85,26 @@ def test_a_callback_changes_nothing(misbehave, kind):
             peer.ignored.clear()
         reconnect_and_fail_a_job(peer, client)
         misbehave.release.set()
+
+
+def test_submit_waits_while_too_many_callbacks_do(monkeypatch):
+    def submit_all():
+        for _ in range(200):
+            client.producer.submit(MESSAGE).result(TIMEOUT)
+            callbacks.submit(lambda: release.wait(TIMEOUT))
+
+    monkeypatch.setattr(_pipeline, "_CALLBACKS_MAX", 10)
+    release = threading.Event()
+    with queue_peer() as peer, fila.Client(peer.address) as client, ThreadPoolExecutor(1) as pool:
+        callbacks = client.consumer._portal._loop.callbacks
+        submitting = pool.submit(submit_all)
+        until(lambda: callbacks.backlog > 10)
+        assert client.producer.send(MESSAGE).id
+        wait([submitting], timeout=0.5)
+        backlog = callbacks.backlog
+        release.set()
+        submitting.result(TIMEOUT)
+    assert backlog <= 12
 
 
 def test_a_callback_can_use_and_close_its_client():

@@ -14,6 +14,7 @@ from ._options import State
 from ._portal import Portal
 
 _HANDOFF_MAX = 1024
+_CALLBACKS_MAX = 65_536
 
 
 class InnerClient(Protocol):
@@ -47,6 +48,9 @@ class Pipeline[A, T]:
         """Equal to `_flushes` while a scheduled flush has not begun."""
 
     def submit(self, item: A) -> Future[T]:
+        # Each future may add a callback, so slow ones would otherwise exhaust the memory.
+        if (callbacks := self._portal._loop.callbacks).backlog >= _CALLBACKS_MAX:
+            callbacks.wait()
         future: Future[T] = Future()
         self._queue.append((item, future))
         if len(self._queue) >= _HANDOFF_MAX:
