@@ -27,7 +27,7 @@ export PROPTEST_RNG_SEED ?= 1
 
 .PHONY: run broker cluster example help
 .PHONY: test check test-broker test-build test-example conformance sim fuzz
-.PHONY: clients programs lapin setup-sdks setup-example sdks ui docs docs-serve test-site rust-reference
+.PHONY: clients programs lapin setup-sdks setup-example setup-linters sdks ui docs docs-serve test-site rust-reference
 .PHONY: lint lint-broker lint-clippy lint-docs lint-sdks lint-peers lint-site lint-containers lint-dependencies verify fix
 
 ##@ Running
@@ -119,6 +119,10 @@ sdks: ## the conformance drivers, except Rust's, which Cargo builds with the tes
 
 setup-sdks:
 	$(MAKE) --keep-going $(addprefix setup-,$(SDKS) conformance)
+
+setup-linters:
+	$(MAKE) -C sdk/go setup
+	go -C tools/bench/jobs/go mod download
 
 setup-example:
 	$(EXAMPLE) setup
