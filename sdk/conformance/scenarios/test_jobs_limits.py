@@ -28,8 +28,8 @@ def throttle(name, limit):
 
 @pytest.mark.parametrize("creator", ["send", "worker", "apply_queues"])
 def test_a_missing_queue_gets_its_limits_and_the_settings_of_named_jobs(jobs, broker, name, creator):
-    jobs.call("queue", name=name, rate=rate(10), running_per_tenant=4).ok()
     jobs.define("a", name)
+    jobs.call("queue", name=name, rate=rate(10), running_per_tenant=4).ok()
     assert not broker.exists("queues", name)
     if creator == "send":
         jobs.send("a")
@@ -68,8 +68,8 @@ def test_only_apply_queues_changes_a_queue_and_only_the_declared_limits(jobs, br
     broker.api(f"tanda/queues/{name}/settings", "POST", created)
     policy = {"pattern": f"^{name}$", "definition": {"throttles": [throttle(f"{name}.policy", 9)]}}
     broker.api(f"policies/%2F/{name}", "PUT", policy | {"apply-to": "all"})
-    jobs.call("queue", name=name, rate=rate(10)).ok()
     jobs.define("a", name)
+    jobs.call("queue", name=name, rate=rate(10)).ok()
     jobs.send("a")
     jobs.start("a").run()
     before = settings_of(broker, name)

@@ -40,16 +40,16 @@ func run(ctx context.Context) error {
 	}
 	defer client.Close(ctx)
 
+	_, err = Resize.Send(ctx, client, ResizeArgs{Asset: "a1", Width: 200}, jobs.Tenant("acme"))
+	if err != nil {
+		return err
+	}
+
 	rate := jobs.Rate{Limit: 10, Per: time.Second, EachTenant: true}
 	if err := client.Queue("media", jobs.Limits{Rate: rate, RunningPerTenant: 4}); err != nil {
 		return err
 	}
 	if err := client.ApplyQueues(ctx); err != nil { // In a deployment.
-		return err
-	}
-
-	_, err = Resize.Send(ctx, client, ResizeArgs{Asset: "a1", Width: 200}, jobs.Tenant("acme"))
-	if err != nil {
 		return err
 	}
 
