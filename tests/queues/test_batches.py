@@ -192,6 +192,86 @@ def test_the_command_line(clients: Clients, name: str) -> None:
     assert final_counts(clients, final) == [0, 0, 0]
 
 
+def test_a_failed_batch_is_listed_until_a_redrive_finishes_it(start_broker: Start) -> None:
+    broker = start_broker("--shards=2", "--attention-threshold=200ms")
+    with Clients(broker) as clients:
+        final = create(clients, "q", {"max-attempts": 1})
+        for batch, flags in ("doc", []), ("lenient", ["--always"]):
+            clients.send("q", batch, {"upload": batch}, "acme")
+            broker.tanda("batch", "close", "q", batch, "--tenant=acme", "--then", final, *flags)
+            clients.fail("q")
+        assert final_counts(clients, final) == [0, 1, 0]
+        broker.tanda("queue", "remove", "q.dlq", "--header=upload=lenient", "--yes")
+        until(lambda: "[batch_failed]" in broker.tanda("queue", "explain", "q"), "it is explained")
+        assert "doc" in broker.tanda("batch", "list", "q", "--state=failed")
+        assert 'Batch "doc" is failed' in broker.tanda("tenant", "show", "acme")
+        until(lambda: "batch_failed" in json.dumps(broker.api("GET", "attention")), "it is listed")
+    broker.kill()
+    broker.restart()
+    with Clients(broker) as clients:
+        broker.tanda("redrive", "q")
+        clients.expect("q", "doc")
+        assert final_counts(clients, final) == [1, 0, 0]
+    assert "[batch_failed]" not in broker.tanda("queue", "explain", "q")
+
+
+def test_a_purged_batch_is_listed_until_it_is_cancelled(start_broker: Start) -> None:
+    broker = start_broker("--attention-threshold=200ms")
+    with Clients(broker) as clients:
+        final = create(clients, "q")
+        clients.send("q", "job", DOC, "acme")
+        broker.tanda("batch", "close", "q", "doc", "--tenant=acme", "--then", final)
+        broker.tanda("queue", "purge", "q", "--yes")
+        advice = listed(broker, "batch_failed")["advice"]
+        broker.tanda(*re.findall("`tanda (.*?)`", advice)[0].split(), "--yes")
+        until(lambda: broker.api("GET", "attention")["status"] == "ok", "the batch is cancelled")
+        clients.expect(final)
+
+
+@pytest.mark.parametrize("shards", [1, 2])
+def test_a_cancellation_removes_only_its_own_stored_final_job(
+    start_broker: Start, shards: int
+) -> None:
+    broker = start_broker(f"--shards={shards}")
+    with Clients(broker) as clients:
+        final = create(clients, "q")
+        clients.create("other", BATCHED)
+        for queue, batch, key in [
+            ("q", "doc", "acme"),
+            ("q", "doc", "globex"),
+            ("q", "next", "acme"),
+            ("other", "doc", "acme"),
+        ]:
+            then = {"queue": final, "payload": f"{queue} {batch} {key}"}
+            broker.api("POST", path(queue, "/close", batch, key), {"then": then, "allow_empty": True})
+            shown = path(queue, "", batch, key)
+            until(lambda at=shown: broker.api("GET", at)["final_job"]["state"] == "stored", "stored")
+        for changed in True, False:
+            cancelled = broker.api("POST", path("q", "/cancel", key="acme"))
+            assert cancelled == having(state="cancelled", changed=changed)
+            assert cancelled["final_job"] == having(state="dropped")
+        left = sorted(clients.get(final, auto_ack=True)[2] for _ in range(3))
+        assert left == [b"other doc acme", b"q doc globex", b"q next acme"]
+        clients.expect(final)
+        assert error(broker, "POST", path("q", "/cancel", key="globex")) == (409, "batch_finished")
+        assert "blocked" in broker.tanda("batch", "cancel", "q", "unsent", "--block", "--yes")
+
+
+def test_a_close_checks_more_duplicates_than_a_body_has_values(clients: Clients, name: str) -> None:
+    create(clients, name)
+    jobs = [fila.Message(name, "", headers=DOC, idempotency_key=str(it)) for it in range(17_000)]
+    duplicates = {str(it.id): str(key) for key, it in enumerate(clients.fila.producer.send_batch(jobs))}
+    outside = clients.fila.producer.send(fila.Message(name, "", idempotency_key="outside"))
+    for wrong, answer in [
+        (duplicates | {str(outside.id): "outside"}, (409, "batch_duplicate")),
+        ({"7": "k"}, (400, "bad_request")),
+        ([], (400, "bad_request")),
+    ]:
+        assert error(clients.broker, "POST", path(name, "/close"), {"duplicates": wrong}) == answer
+    closed = clients.broker.api("POST", path(name, "/close"), {"duplicates": duplicates})
+    assert closed == having(state="closed", changed=True)
+
+
 def test_a_retry_through_dead_letters_gets_a_warning(clients: Clients, name: str) -> None:
     def warns(line: str) -> bool:
         output = clients.broker.tanda(*line.replace("Q", name).split())

@@ -28,7 +28,10 @@ pub struct JobBatch {
     pub final_job: Option<FinalJob>,
 }
 
-string_enum! { JobBatchState { Open, Closed, Finished, Cancelled } }
+string_enum! {
+    /// A batch has `failed` if its final job needs all jobs to complete, and one has not.
+    JobBatchState { Open, Closed, Finished, Cancelled, Failed }
+}
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(schemars::JsonSchema))]
@@ -75,6 +78,10 @@ pub struct CloseJobBatch {
     pub then: Option<FinalJobSpec>,
     /// An unknown batch is created without jobs, and finishes at once.
     pub allow_empty: bool,
+    /// The sends that were duplicates: the ID in each receipt, with the idempotency key or an empty
+    /// text. The close fails unless each original has completed or is in this batch.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub duplicates: BTreeMap<String, String>,
 }
 
 /// The job that is stored when a batch finishes.
@@ -89,6 +96,9 @@ pub struct FinalJobSpec {
     pub payload_encoding: Option<Encoding>,
     pub headers: BTreeMap<String, String>,
     pub content_type: Option<String>,
+    /// The batch fails, and stores no final job, unless all its jobs complete.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub only_if_completed: bool,
 }
 
 /// The response of `POST .../batches/{batch}/close` and `/cancel`.
@@ -107,7 +117,9 @@ impl JobBatch {
     #[must_use]
     pub fn is_cancellable(&self) -> bool {
         let waits = |job: &FinalJob| job.state == FinalJobState::Waiting;
-        matches!(self.state, JobBatchState::Open | JobBatchState::Closed)
-            || self.final_job.as_ref().is_some_and(waits)
+        matches!(
+            self.state,
+            JobBatchState::Open | JobBatchState::Closed | JobBatchState::Failed
+        ) || self.final_job.as_ref().is_some_and(waits)
     }
 }

@@ -15,7 +15,7 @@ def convert(job: tanda.Job, page: int) -> None:
 
 @jobs.define("assemble", queue="documents")
 def assemble(job: tanda.Job, upload: str) -> None:
-    print(f"assembled {upload}, with {job.delivery.headers['x-batch-failed']} failed pages")
+    print(f"assembled {upload}, with {job.batch and job.batch.failed} failed pages")
     assembled.set()
 
 
@@ -25,13 +25,13 @@ def send(upload: str) -> None:
 
 
 def print_progress(upload: str) -> None:
-    batch = jobs.management.job_batch("pages", upload, fairness_key="acme")
-    print(f"{batch.total - batch.pending} of {batch.total} jobs have ended")
+    if batch := jobs.batch(convert, upload, tenant="acme").counts():
+        print(f"{batch.total - batch.pending} of {batch.total} jobs have ended")
 
 
 def cancel(upload: str) -> None:
-    batch = jobs.management.cancel_job_batch("pages", upload, fairness_key="acme")
-    print(f"{batch.name} is {batch.state}")
+    is_cancelled = jobs.batch(convert, upload, tenant="acme").cancel()
+    print(f"{upload} is {'cancelled' if is_cancelled else 'unchanged'}")
 
 
 with jobs:

@@ -13,13 +13,13 @@ async function send(upload: string): Promise<void> {
 }
 
 async function printProgress(upload: string): Promise<void> {
-  const batch = await jobs.management.jobBatch("pages", upload, { fairnessKey: "acme" });
-  console.log(`${batch.total - batch.pending} of ${batch.total} jobs have ended`);
+  const batch = await jobs.batch(convert, upload, { tenant: "acme" }).counts();
+  if (batch) console.log(`${batch.total - batch.pending} of ${batch.total} jobs have ended`);
 }
 
 async function cancel(upload: string): Promise<void> {
-  const batch = await jobs.management.cancelJobBatch("pages", upload, { fairnessKey: "acme" });
-  console.log(`${batch.name} is ${batch.state}`);
+  const isCancelled = await jobs.batch(convert, upload, { tenant: "acme" }).cancel();
+  console.log(`${upload} is ${isCancelled ? "cancelled" : "unchanged"}`);
 }
 
 await send("doc-7");
@@ -29,7 +29,7 @@ const assembled = new AbortController();
 const handlers = [
   convert.handle(() => {}),
   assemble.handle(({ upload }, job) => {
-    console.log(`assembled ${upload}, with ${job.delivery.headers["x-batch-failed"]} failed pages`);
+    console.log(`assembled ${upload}, with ${job.batch?.failed} failed pages`);
     assembled.abort();
   }),
 ];

@@ -26,7 +26,7 @@ def test_a_publisher_can_repeat_the_call_and_gets_one_final_job(connect, fila, b
     manage = connect.management(broker, api_key=key["key"])
     publisher = connect.fila(broker, api_key=key["key"])
     final = fila.create(f"{queue}-final")
-    then = {"queue": final, "payload": b"\xff", "headers": {"docId": "7"}}
+    then = {"queue": final, "payload": b"\xff", "headers": {"docId": "7"}, "always": True}
 
     def send():
         messages = jobs(queue, 3, payload=b"x", headers={"page": "1"})
@@ -96,6 +96,8 @@ def test_only_a_call_without_jobs_finishes_an_unknown_batch(fila, manage, broker
     call = {"client": fila.name, "name": "b", "then": {"queue": final}}
     fila.send(queue, idempotency_key="0").ok()
     duplicates = jobs(queue, 1, payload=b"x")
+    manage("send_job_batch", queue, **call, messages=duplicates).error("http", "batch_duplicate")
+    fila.ack(fila.subscribe(queue).next())
     manage("send_job_batch", queue, **call, messages=duplicates).error("http", "batch_not_found")
     has(manage("send_job_batch", queue, **call, messages=[]).ok(), total=0, changed=True)
     manage("close_job_batch", queue, name="c").error("http", "batch_not_found")
@@ -141,4 +143,5 @@ def test_every_field_of_a_final_job_reaches_the_broker(connect):
         connect.management(url)("close_job_batch", "q", **BATCH, then=then | {"payload": b"\xff"}).error(
             "http"
         )
-    assert requests[0].body["then"] == then | {"payload": "/w==", "payload_encoding": "base64"}
+    encoded = {"payload": "/w==", "payload_encoding": "base64", "only_if_completed": True}
+    assert requests[0].body["then"] == then | encoded

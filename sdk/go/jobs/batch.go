@@ -2,20 +2,68 @@ package jobs
 
 import (
 	"context"
+	"strconv"
 
 	"tanda.invalid/tanda/fila"
 	"tanda.invalid/tanda/manage"
 )
 
 type batch struct {
-	id    manage.JobBatchID
-	jobs  []fila.Message
-	final *fila.Message
+	id     manage.JobBatchID
+	jobs   []fila.Message
+	final  *fila.Message
+	always bool
+}
+
+// NamedBatch is the result of [Definition.Batch].
+type NamedBatch struct {
+	backend backend
+	id      manage.JobBatchID
+}
+
+// FinishedBatch says how the jobs of a batch have ended.
+type FinishedBatch struct {
+	Name                       string
+	Completed, Failed, Removed uint64
+
+	_ struct{}
+}
+
+// Batch returns the batch name in the definition's queue, without I/O. tenant is "" for none.
+func (d *Definition[Args]) Batch(client *Client, name, tenant string) NamedBatch {
+	return NamedBatch{client.backend, manage.JobBatchID{Queue: d.queue, FairnessKey: tenant, Name: name}}
+}
+
+// Counts returns the state and the counts. They are zero before the first job and after the
+// retention.
+func (b NamedBatch) Counts(ctx context.Context) (manage.JobBatch, error) {
+	return b.backend.batchCounts(ctx, b.id)
+}
+
+// Cancel removes the batch's jobs and its final job, whether they wait, run, or are sent later. The
+// name stays blocked for the queue's batch-retention. The result is false if the batch was already
+// cancelled, or if it and its final job have ended.
+func (b NamedBatch) Cancel(ctx context.Context) (bool, error) {
+	return b.backend.cancelBatch(ctx, b.id)
+}
+
+// finishedBatch returns nil unless the headers are those of a final job.
+func finishedBatch(headers map[string]string) *FinishedBatch {
+	if _, ok := headers["x-batch-completed"]; !ok {
+		return nil
+	}
+	count := func(name string) uint64 {
+		n, _ := strconv.ParseUint(headers["x-batch-"+name], 10, 64)
+		return n
+	}
+	return &FinishedBatch{
+		Name: headers["x-batch"], Completed: count("completed"), Failed: count("failed"), Removed: count("removed"),
+	}
 }
 
 // through returns the batch as the middleware leaves it, with the tenant that its jobs then have.
 func (b batch) through(ctx context.Context, middleware chain) (batch, error) {
-	result := batch{id: b.id}
+	result := batch{id: b.id, always: b.always}
 	for _, m := range b.jobs {
 		initial := scopeOf(m)
 		err := middleware.collect(ctx, m, func(m fila.Message) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"log/slog"
 	"os"
 
@@ -103,7 +104,7 @@ func (b *broker) sendBatch(ctx context.Context, batch batch) error {
 				return err
 			}
 			adapted, err := b.adapt(ctx, *m)
-			final = &manage.FinalJob{Queue: m.Queue, Payload: m.Payload, Headers: adapted.Headers}
+			final = &manage.FinalJob{Queue: m.Queue, Payload: m.Payload, Headers: adapted.Headers, Always: batch.always}
 			return err
 		})
 		if err != nil {
@@ -129,6 +130,27 @@ func (b *broker) sendBatch(ctx context.Context, batch batch) error {
 func precedesBatch(err error) bool {
 	refusal, ok := err.(*manage.Error)
 	return ok && refusal.Retryable()
+}
+
+func (b *broker) batchCounts(ctx context.Context, id manage.JobBatchID) (manage.JobBatch, error) {
+	counts, err := b.api.JobBatch(ctx, id)
+	if errors.Is(err, manage.BatchNotFound) || errors.Is(err, manage.QueueNotFound) {
+		return manage.JobBatch{}, nil
+	}
+	return counts, err
+}
+
+func (b *broker) cancelBatch(ctx context.Context, id manage.JobBatchID) (bool, error) {
+	var blocked manage.JobBatch
+	// A block must precede the first job, which would create the queue.
+	err := b.queues.ensure(ctx, id.Queue, func() (err error) {
+		blocked, err = b.api.BlockJobBatch(ctx, id)
+		return err
+	})
+	if errors.Is(err, manage.BatchFinished) {
+		return false, nil
+	}
+	return blocked.Changed, err
 }
 
 func (b *broker) schedules() scheduleStore { return brokerSchedules{b} }

@@ -53,6 +53,8 @@ type Client struct {
 type backend interface {
 	send(ctx context.Context, m fila.Message) (fila.Receipt, error)
 	sendBatch(ctx context.Context, b batch) error
+	batchCounts(ctx context.Context, id manage.JobBatchID) (manage.JobBatch, error)
+	cancelBatch(ctx context.Context, id manage.JobBatchID) (bool, error)
 	status(ctx context.Context, job trackedJob) (State, error)
 	schedules() scheduleStore
 }

@@ -115,7 +115,7 @@ func (d *Definition[Args]) SendBatch(
 		if err != nil {
 			return err
 		}
-		b.final = &m
+		b.final, b.always = &m, final.always
 	}
 	b, err := b.through(ctx, client.middleware)
 	if err != nil {
@@ -124,14 +124,18 @@ func (d *Definition[Args]) SendBatch(
 	return client.backend.sendBatch(ctx, b)
 }
 
-// Final is the job that the broker stores when a batch has finished. It has the batch's tenant.
+// Final is the job that the broker stores once all others have completed. It has the batch's tenant.
 type Final struct {
 	message func(tenant string) (fila.Message, error)
+	always  bool
 }
+
+// Always returns a final job that also runs if others have failed or were removed.
+func (f *Final) Always() *Final { return &Final{f.message, true} }
 
 // Final returns an argument for [Definition.SendBatch].
 func (d *Definition[Args]) Final(args Args) *Final {
-	return &Final{func(tenant string) (fila.Message, error) {
+	return &Final{message: func(tenant string) (fila.Message, error) {
 		return d.message(args, sendOptions{tenant: tenant})
 	}}
 }

@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -24,16 +23,24 @@ type Fake struct {
 	// Client records the jobs that it sends.
 	Client *Client
 
-	mu                    sync.Mutex
-	sent, pending, finals []fila.Message
-	deadLetters           []fila.Message // The failed jobs, as a handler of NAME.dlq gets them.
-	states                map[TrackingID]State
-	scheduled             fakeSchedules
+	mu          sync.Mutex
+	sent        []fila.Message
+	pending     []*fakeJob
+	finals      []*fakeBatch // The batches whose final jobs have not run.
+	batches     map[manage.JobBatchID]*fakeBatch
+	deadLetters []fila.Message // The failed jobs, as a handler of NAME.dlq gets them.
+	tracked     map[TrackingID]*fakeJob
+	scheduled   fakeSchedules
+}
+
+type fakeJob struct {
+	fila.Message
+	state State
 }
 
 // NewFake creates a fake whose client has this middleware.
 func NewFake(middleware ...Middleware) *Fake {
-	f := &Fake{states: map[TrackingID]State{}}
+	f := &Fake{tracked: map[TrackingID]*fakeJob{}, batches: map[manage.JobBatchID]*fakeBatch{}}
 	f.scheduled.jobs = map[string]fila.Message{}
 	f.Client = &Client{backend: f, middleware: middleware, limits: newDeclaredLimits()}
 	return f
@@ -53,8 +60,8 @@ func (f *Fake) Schedules() map[string]fila.Message {
 	return maps.Clone(f.scheduled.jobs)
 }
 
-// Drain runs each recorded job once, including those that handlers send. The final jobs of batches
-// run last. Drain stops at the first error, and does not recover a panic. The next call runs the
+// Drain runs each recorded job once, including those that handlers send. The final jobs of finished
+// batches run last. Drain stops at the first error, and does not recover a panic. The next call runs the
 // failed job's handler on NAME.dlq, if worker has one. Create worker with the fake's client.
 //
 // Drain fails once it has run 10,000 jobs more than were waiting, because a job that sends itself
@@ -67,8 +74,8 @@ func (f *Fake) Drain(ctx context.Context, worker *Worker) error {
 				"was %q; the fake ignores delays, so give a job that sends itself a condition "+
 				"to stop", maxDrainedChildren, name)
 		}
-		m, ok := f.next(worker)
-		if !ok {
+		m := f.next(worker)
+		if m == nil {
 			return nil
 		}
 		name = m.Headers[NameHeader]
@@ -79,10 +86,11 @@ func (f *Fake) Drain(ctx context.Context, worker *Worker) error {
 	return context.Cause(ctx)
 }
 
-func (f *Fake) run(ctx context.Context, worker *Worker, m fila.Message) error {
-	f.setState(m, Running)
+func (f *Fake) run(ctx context.Context, worker *Worker, job *fakeJob) error {
+	m := job.Message
+	f.changeState(job, Waiting, Running)
 	ended := Failed // Also after a panic.
-	defer func() { f.setState(m, ended) }()
+	defer func() { f.changeState(job, Running, ended) }()
 	name := m.Headers[NameHeader]
 	route, ok := worker.queues[m.Queue][name]
 	if !ok {
@@ -106,10 +114,13 @@ func (f *Fake) addDeadLetter(m fila.Message, err error) {
 	f.deadLetters = append(f.deadLetters, m)
 }
 
-func (f *Fake) setState(m fila.Message, state State) {
+// changeState leaves a job alone whose batch was cancelled meanwhile.
+func (f *Fake) changeState(job *fakeJob, from, to State) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.states[trackingID(m)] = state
+	if job.state == from {
+		job.state = to
+	}
 }
 
 func (f *Fake) waiting() int {
@@ -118,51 +129,52 @@ func (f *Fake) waiting() int {
 	return len(f.pending) + len(f.finals)
 }
 
-func (f *Fake) next(worker *Worker) (m fila.Message, ok bool) {
+func (f *Fake) next(worker *Worker) *fakeJob {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i, letter := range f.deadLetters {
 		if _, ok := worker.queues[letter.Queue][letter.Headers[NameHeader]]; ok {
 			f.deadLetters = slices.Delete(f.deadLetters, i, i+1)
-			return letter, true
+			return &fakeJob{letter, Waiting}
 		}
 	}
-	for _, jobs := range []*[]fila.Message{&f.pending, &f.finals} {
-		if len(*jobs) > 0 {
-			m, *jobs = (*jobs)[0], (*jobs)[1:]
-			return m, true
+	for len(f.pending) > 0 {
+		job := f.pending[0]
+		if f.pending = f.pending[1:]; job.state == Waiting {
+			return job
 		}
 	}
-	return m, false
+	for len(f.finals) > 0 {
+		b := f.finals[0]
+		if f.finals = f.finals[1:]; b.releaseFinalJob() {
+			return b.final
+		}
+	}
+	return nil
 }
 
-func (f *Fake) record(to *[]fila.Message, jobs ...fila.Message) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.sent, *to = append(f.sent, jobs...), append(*to, jobs...)
-	for _, m := range jobs {
-		f.states[trackingID(m)] = Waiting
-	}
+// record needs the lock.
+func (f *Fake) record(m fila.Message) *fakeJob {
+	job := &fakeJob{m, Waiting}
+	f.sent, f.tracked[trackingID(m)] = append(f.sent, m), job
+	return job
 }
 
 func (f *Fake) send(_ context.Context, m fila.Message) (receipt fila.Receipt, _ error) {
-	f.record(&f.pending, m)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.pending = append(f.pending, f.record(m))
 	rand.Read(receipt.ID[:])
 	return receipt, nil
-}
-
-func (f *Fake) sendBatch(_ context.Context, b batch) error {
-	if f.record(&f.pending, b.jobs...); b.final != nil {
-		f.record(&f.finals, *b.final)
-	}
-	return nil
 }
 
 func (f *Fake) status(_ context.Context, job trackedJob) (State, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	id := trackingID(fila.Message{Queue: job.queue, IdempotencyKey: job.key})
-	return cmp.Or(f.states[id], Unknown), nil
+	if found := f.tracked[trackingID(fila.Message{Queue: job.queue, IdempotencyKey: job.key})]; found != nil {
+		return found.state, nil
+	}
+	return Unknown, nil
 }
 
 func (f *Fake) schedules() scheduleStore { return &f.scheduled }

@@ -29,6 +29,8 @@ type Run struct {
 	// Attempt is 1 for the first run. IsLast means that no retry follows a failure.
 	Attempt int
 	IsLast  bool
+	// Batch is the batch whose final job this is, or nil.
+	Batch *FinishedBatch
 	// Delivery has the job's ID and headers.
 	Delivery *fila.Delivery
 
@@ -118,7 +120,7 @@ func (r route) onTimeout(d *fila.Delivery, timeout error) error {
 
 func (r route) run(ctx context.Context, d *fila.Delivery, queue manage.JobSettings) error {
 	run := &Run{Name: r.name, Tenant: d.FairnessKey, Attempt: int(d.Attempt), Delivery: d}
-	run.IsLast = r.isLast(run.Attempt, queue)
+	run.IsLast, run.Batch = r.isLast(run.Attempt, queue), finishedBatch(d.Headers)
 	return r.handle(context.WithValue(ctx, runKey{}, run), run)
 }
 

@@ -372,17 +372,20 @@ func (c *Client) SendJobBatch(
 	if err != nil {
 		return JobBatch{}, err
 	}
-	var stored uint64
+	stored := map[string]bool{}
+	// With jobs, an unknown batch means that they are elsewhere, so no final job may run.
+	opts := CloseJobBatchOptions{Then: then, AllowEmpty: len(jobs) == 0, duplicates: map[string]string{}}
 	for i, result := range producer.EnqueueBatch(ctx, jobs) {
-		if result.Err != nil {
+		switch {
+		case result.Err != nil:
 			return JobBatch{}, fmt.Errorf("manage: job %d is unconfirmed, so this call has not closed the batch: %w", i, result.Err)
-		}
-		if !result.Duplicate {
-			stored++
+		case !result.Duplicate:
+			stored[result.ID.String()] = true
+		case !stored[result.ID.String()]:
+			opts.duplicates[result.ID.String()] = jobs[i].IdempotencyKey
 		}
 	}
-	// With jobs, an unknown batch means that they are elsewhere, so no final job may run.
-	batch, err := c.closeIfComplete(ctx, id, stored, CloseJobBatchOptions{Then: then, AllowEmpty: len(jobs) == 0})
+	batch, err := c.closeIfComplete(ctx, id, uint64(len(stored)), opts)
 	if err != nil {
 		err = fmt.Errorf("%w (the jobs were stored, but closing their batch failed)", err)
 	}
@@ -394,7 +397,7 @@ func (c *Client) CloseJobBatch(ctx context.Context, id JobBatchID, opts CloseJob
 	return c.onJobBatch(ctx, http.MethodPost, id, opts.request(), "close")
 }
 
-// CancelJobBatch removes a batch's waiting and running jobs. The broker stores no final job.
+// CancelJobBatch removes a batch's waiting and running jobs, and its final job.
 func (c *Client) CancelJobBatch(ctx context.Context, id JobBatchID) (JobBatch, error) {
 	return c.onJobBatch(ctx, http.MethodPost, id, nil, "cancel")
 }

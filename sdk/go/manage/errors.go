@@ -25,6 +25,7 @@ const (
 	TooManyRemovals    Code = "too_many_removals"
 	BatchNotFound      Code = "batch_not_found"
 	BatchFinished      Code = "batch_finished"
+	BatchDuplicate     Code = "batch_duplicate"
 	NoBatchHeader      Code = "no_batch_header"
 	TooManyBatches     Code = "too_many_batches"
 	FinalQueueNotFound Code = "final_queue_not_found"

@@ -18,7 +18,7 @@ type JobBatchID struct{ Queue, FairnessKey, Name string }
 type JobBatch struct {
 	Name        string
 	FairnessKey string `json:"fairness_key"`
-	// State is "open", "closed", "finished" or "cancelled".
+	// State is "open", "closed", "finished", "failed" or "cancelled".
 	State string
 	// Total is the sum of the other four counts.
 	Total, Pending, Completed, Failed, Removed uint64
@@ -30,12 +30,14 @@ type JobBatch struct {
 	_ struct{}
 }
 
-// FinalJob is the job that the broker stores when a batch finishes. It has the batch's fairness key.
+// FinalJob is the job that the broker stores once all jobs have completed. It has the batch's tenant.
 type FinalJob struct {
 	Queue       string
 	Payload     []byte
 	Headers     map[string]string
 	ContentType string
+	// Always stores the job even if others have failed or were removed.
+	Always bool
 
 	_ struct{}
 }
@@ -54,7 +56,8 @@ type CloseJobBatchOptions struct {
 	// AllowEmpty lets an unknown batch finish at once, without jobs.
 	AllowEmpty bool
 
-	_ struct{}
+	duplicates map[string]string // The idempotency keys, by the IDs of the originals.
+	_          struct{}
 }
 
 // JobBatchFilter selects the batches that match every field that is set.
@@ -100,7 +103,11 @@ func (o CloseJobBatchOptions) request() any {
 			Encoding    string            `json:"payload_encoding"`
 			Headers     map[string]string `json:"headers,omitempty"`
 			ContentType string            `json:"content_type,omitempty"`
-		}{job.Queue, base64.StdEncoding.EncodeToString(job.Payload), "base64", job.Headers, job.ContentType}
+			IsStrict    bool              `json:"only_if_completed,omitzero"`
+		}{job.Queue, base64.StdEncoding.EncodeToString(job.Payload), "base64", job.Headers, job.ContentType, !job.Always}
+	}
+	if len(o.duplicates) > 0 {
+		body["duplicates"] = o.duplicates
 	}
 	return body
 }

@@ -81,11 +81,18 @@ const commands = (driver) => ({
     );
     return { results };
   },
-  send_batch: ({ jobs, definitions }, job, { batch, items, tenant, final }) =>
+  send_batch: ({ jobs, definitions }, job, { batch, items, tenant, final, keyed }) =>
     jobs.sendBatch(job, batch, items, {
       tenant,
-      final: final && { job: definitions.get(final.name), args: final.args },
+      idempotencyKey: keyed ? (args) => `k/${items.indexOf(args)}` : undefined,
+      final: final && { job: definitions.get(final.name), args: final.args, always: final.always },
     }),
+  batch_counts: async ({ jobs }, job, { batch, tenant }) => ({
+    batch: (await jobs.batch(job, batch, { tenant }).counts()) ?? null,
+  }),
+  cancel_batch: async ({ jobs }, job, { batch, tenant }) => ({
+    cancelled: await jobs.batch(job, batch, { tenant }).cancel(),
+  }),
   schedule: ({ jobs }, job, { schedule, args, ...options }) =>
     jobs.schedule(job, schedule, args, options),
   set_schedules: async ({ jobs, definitions }, _, { application, schedules }) => {
@@ -125,12 +132,12 @@ const commands = (driver) => ({
 
 const handler =
   (driver, { jobs, definitions }, worker, ignoreCancel) =>
-  async (args, { name, tenant, attempt, isLastAttempt, context, signal }) => {
+  async (args, { name, tenant, attempt, isLastAttempt, context, signal, batch = null }) => {
     const { error, permanent, child } = await new Promise((resolve) => {
       if (!ignoreCancel) signal.addEventListener("abort", () => resolve({}));
       const fields = { name, args: fromNative(args), tenant, attempt, is_last: isLastAttempt };
       const run = driver.register(resolve);
-      driver.emit({ event: "run", worker, run, ...fields, middleware: context.seen });
+      driver.emit({ event: "run", worker, run, ...fields, batch, middleware: context.seen });
     });
     if (child) await jobs.send(definitions.get(child.name), child.args, { tenant: child.tenant });
     if (error != null) throw permanent ? new PermanentError(error) : new Error(error);

@@ -183,6 +183,8 @@ canaries! {
     UncountedJobs,
     /// The requests to close a batch are dropped.
     ForgottenCloses,
+    /// A strict close is sent as an ordinary one.
+    LenientCloses,
     /// The cancellations of batches are confirmed but dropped.
     UncancelledBatches,
     /// A final job is stored as soon as its batch is closed.

@@ -14,7 +14,11 @@ export const queueHref = (queue: Named, ...rest: string[]) =>
 export const missedSchedulesHref = (queue: Named) =>
   hrefWith(["queues", queue.vhost, queue.name, "schedules"], { missed: "true" });
 
-const BATCH_STATES: Record<string, string> = { final_job_waiting: "finished", batch_idle: "open" };
+const BATCH_STATES: Record<string, string> = {
+  final_job_waiting: "finished",
+  batch_failed: "failed",
+  batch_idle: "open",
+};
 
 /** The address of the batches that a finding with this code is about. */
 export const batchesHref = (queue: Named, code: string, filters: Record<string, string> = {}) => {

@@ -168,6 +168,7 @@ const OTHER_PROBLEMS: Record<string, string> = {
   failing_type: "A type of job also keeps failing.",
   missing_handler: "The workers also lack a handler.",
   worker_lost: "A job also keeps losing its worker.",
+  batch_failed: "A batch has also failed.",
   batch_idle: "A batch has also been left open.",
   schedule_missed: "A schedule has also missed an occurrence.",
 };

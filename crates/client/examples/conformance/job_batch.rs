@@ -59,6 +59,7 @@ pub(crate) async fn execute(
 fn final_job(fields: Arguments<'_>) -> Result<FinalJob, Failure> {
     let job = FinalJob::to(fields.text("queue"))
         .payload(fields.bytes("payload")?)
+        .when(fields.flag("always"), FinalJob::always)
         .with(fields.optional_text("content_type"), FinalJob::content_type);
     let headers = fields.get("headers").0.as_object().into_iter().flatten();
     Ok(headers.fold(job, |job, (name, value)| {
@@ -66,7 +67,7 @@ fn final_job(fields: Arguments<'_>) -> Result<FinalJob, Failure> {
     }))
 }
 
-fn progress(batch: &JobBatch) -> Value {
+pub(crate) fn progress(batch: &JobBatch) -> Value {
     json!({
         "name": batch.name,
         "fairness_key": batch.fairness_key,

@@ -59,6 +59,7 @@ impl Clients {
             "send" | "message" | "prepare" | "send_batch" | "schedule" => {
                 return client()?.send_in_time(op, command).await;
             }
+            "batch_counts" | "cancel_batch" => return client()?.on_batch(op, command).await,
             "send_many" => return client()?.send_many(command).await,
             "send_message" => return client()?.send_message(command).await,
             "set_schedules" => return client()?.set_schedules(command).await,
@@ -214,13 +215,32 @@ impl Client {
 
     fn batch(&self, command: Arguments<'_>) -> Result<Batch, Failure> {
         let definition = self.definition(command.text("name"))?;
-        let items = command.list("items").map(|it| definition.job(it));
+        let items = command.list("items").enumerate().map(|(index, it)| {
+            let key = command.flag("keyed").then(|| format!("k/{index}"));
+            Ok(definition.job(it)?.with(key, NewJob::idempotency_key))
+        });
+        let then = match command.get("final").flag("always") {
+            true => Batch::then_always,
+            false => Batch::then,
+        };
         let final_job = Some(command.get("final")).filter(|it| !it.0.is_null());
         Ok(definition
             .batch(command.text("batch"))
             .jobs(items.collect::<Result<Vec<_>, Failure>>()?)
             .with(command.optional_text("tenant"), Batch::tenant)
-            .with(final_job.map(|it| self.job(it)).transpose()?, Batch::then))
+            .with(final_job.map(|it| self.job(it)).transpose()?, then))
+    }
+
+    async fn on_batch(&self, op: &str, command: Arguments<'_>) -> Reply {
+        let (name, tenant) = (command.text("batch"), command.text("tenant"));
+        let batch = match self.definition(command.text("name"))? {
+            AnyDefinition::Plain(it) => self.jobs().batch(it, name, tenant),
+            AnyDefinition::Typed(it) => self.jobs().batch(it, name, tenant),
+        };
+        Ok(match op {
+            "cancel_batch" => json!({ "cancelled": batch.cancel().await? }),
+            _ => json!({ "batch": batch.counts().await?.as_ref().map(crate::job_batch::progress) }),
+        })
     }
 
     async fn inspect(&self, op: &str, command: Arguments<'_>) -> Reply {

@@ -132,6 +132,12 @@ impl Handler {
             "attempt": job.attempt(),
             "is_last": job.is_last_attempt(),
             "middleware": letters(),
+            "batch": job.batch().map(|it| json!({
+                "name": it.name,
+                "completed": it.completed,
+                "failed": it.failed,
+                "removed": it.removed,
+            })),
         }));
         let command = finished.recv().await.unwrap_or_default();
         let command = Arguments(&command);

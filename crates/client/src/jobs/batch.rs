@@ -10,13 +10,15 @@ use super::fake::Recorder;
 use super::job::current_tenant;
 use super::message::BATCH_HEADER;
 use super::middleware::prepare;
+use super::named_batch::BatchId;
 use super::settings::Settings;
 use super::{JobError, JobMessage, Jobs, NewJob, NextSend};
+use crate::Receipt;
 use crate::management::{CloseJobBatchOptions, FinalJob, JobBatchId, Management};
 
 /// Jobs of one queue and tenant that the broker counts together, from
 /// [`Definition::batch`](super::Definition::batch).
-/// [`Management::job_batch`](crate::management::Management::job_batch) shows their progress.
+/// [`Jobs::batch`] shows their progress.
 #[derive(Debug, Clone)]
 #[must_use = "pass the batch to Jobs::send_batch"]
 pub struct Batch {
@@ -26,6 +28,7 @@ pub struct Batch {
     tenant: Option<String>,
     jobs: Vec<NewJob>,
     final_job: Option<NewJob>,
+    always: bool,
 }
 
 pub(super) struct EncodedBatch {
@@ -40,6 +43,7 @@ pub(super) struct EncodedBatch {
     template: JobMessage,
     messages: Vec<JobMessage>,
     final_job: Option<JobMessage>,
+    always: bool,
 }
 
 impl Batch {
@@ -51,6 +55,7 @@ impl Batch {
             tenant: None,
             jobs: Vec::new(),
             final_job: None,
+            always: false,
         }
     }
 
@@ -67,11 +72,17 @@ impl Batch {
         self
     }
 
-    /// Sets the job that the broker stores once all others have ended. It may be in another queue,
-    /// and can have no delay or idempotency key.
+    /// Sets the job that the broker stores once all others have completed. It may be in another
+    /// queue, and can have no delay or idempotency key.
     pub fn then(mut self, job: NewJob) -> Self {
         self.final_job = Some(job);
         self
+    }
+
+    /// Like [`then`](Self::then), but the job also runs if others have failed or were removed.
+    pub fn then_always(mut self, job: NewJob) -> Self {
+        self.always = true;
+        self.then(job)
     }
 
     pub(super) fn encode(self) -> Result<EncodedBatch, JobError> {
@@ -93,6 +104,7 @@ impl Batch {
         Ok(EncodedBatch {
             messages: messages.collect::<Result<_, _>>()?,
             final_job: self.final_job.map(final_job).transpose()?,
+            always: self.always,
             name: self.name.clone(),
             tenant,
             common_tenant: named.map(OnceLock::from).unwrap_or_default(),
@@ -130,17 +142,15 @@ impl EncodedBatch {
             None => None,
         };
         let mut options = CloseJobBatchOptions::default();
-        if self.messages.is_empty() {
-            options = options.allow_empty();
-        }
         let settings =
             outlast_outage(|| queue.create_if_missing(|| queue.current_settings())).await?;
         settings.check(&self.template)?;
         self.messages.iter().try_for_each(|it| settings.check(it))?;
 
-        let stored = self.send_all(jobs).await?;
+        let stored = options.note_sends(self.send_all(jobs).await?);
         if let Some((message, settings)) = self.take_final_job().zip(final_settings) {
             let job = FinalJob::to(&message.queue).payload(&message.payload);
+            let job = if self.always { job.always() } else { job };
             let headers = settings.headers(&message)?.into_iter();
             options = options.then(headers.fold(job, |job, (name, value)| job.header(name, value)));
         }
@@ -157,18 +167,22 @@ impl EncodedBatch {
     }
 
     pub(super) async fn record(mut self, jobs: &Jobs, recorder: &Recorder) -> Result<(), JobError> {
-        self.send_all(jobs).await?;
-        if let Some(message) = self.take_final_job() {
-            recorder.record(message);
-        }
+        let receipts = self.send_all(jobs).await?.into_iter().map(|it| it.0);
+        let final_job = self.take_final_job();
+        let id = BatchId {
+            queue: self.template.queue.clone(),
+            tenant: self.tenant().to_owned(),
+            name: self.name,
+        };
+        recorder.record_batch(id, receipts, final_job.map(|it| (it, self.always)));
         Ok(())
     }
 
-    /// Returns the number of jobs that are not duplicates. It waits for all, because a job in
-    /// transit would start a new batch after the caller's cancellation.
-    async fn send_all(&mut self, jobs: &Jobs) -> Result<u64, JobError> {
+    /// Returns each job's receipt and idempotency key. It waits for all, because a job in transit
+    /// would start a new batch after the caller's cancellation.
+    async fn send_all(&mut self, jobs: &Jobs) -> Result<Vec<(Receipt, String)>, JobError> {
         let messages = take(&mut self.messages).into_iter();
-        let inspect = |message: &JobMessage| {
+        let admit = &|message: &JobMessage| {
             let own = &message.fairness_key;
             match self.common_tenant.get_or_init(|| own.clone()) {
                 common if common == own => Ok(()),
@@ -179,9 +193,17 @@ impl EncodedBatch {
                 ))),
             }
         };
-        let results = join_all(messages.map(|it| NextSend::new(jobs, &inspect).send(it))).await;
-        let stored = results.into_iter().map(|it| Ok(u64::from(!it?.duplicate)));
-        stored.sum()
+        let send = |message| async move {
+            // A middleware may change the key.
+            let key = OnceLock::new();
+            let inspect = |message: &JobMessage| {
+                key.get_or_init(|| message.idempotency_key.clone());
+                admit(message)
+            };
+            let receipt = NextSend::new(jobs, &inspect).send(message).await?;
+            Ok((receipt, key.into_inner().flatten().unwrap_or_default()))
+        };
+        join_all(messages.map(send)).await.into_iter().collect()
     }
 
     fn take_final_job(&mut self) -> Option<JobMessage> {

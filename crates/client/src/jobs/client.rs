@@ -11,13 +11,14 @@ use super::fake::Recorder;
 use super::list::{self, List};
 use super::many::{self, SendManyError};
 use super::middleware::{Chain, NextSend, prepare};
+use super::named_batch::BatchId;
 use super::polling::until_final;
 use super::schedule::JobSchedule;
 use super::schedule_list::ScheduleList;
 use super::tracking::random_key;
 use super::{
     Batch, Definition, JobError, JobHandle, JobMessage, JobState, JobWorker, JobsBuilder,
-    ListedJob, NewJob, QueueLimits, ScheduleEntry, Tracked,
+    ListedJob, NamedBatch, NewJob, QueueLimits, ScheduleEntry, Tracked,
 };
 use crate::Receipt;
 use crate::log::Log;
@@ -166,6 +167,19 @@ impl Jobs {
         match &self.0.backend {
             Backend::Broker(broker) => Box::pin(batch.send(self, broker)).await,
             Backend::Fake(recorder) => Box::pin(batch.record(self, recorder)).await,
+        }
+    }
+
+    /// Returns the batch `name` in the definition's queue, without I/O. `tenant` is `""` for none.
+    pub fn batch<A>(&self, definition: Definition<A>, name: &str, tenant: &str) -> NamedBatch {
+        NamedBatch {
+            jobs: self.clone(),
+            is_unique: definition.unique.is_some(),
+            id: BatchId {
+                queue: definition.spec.queue.to_owned(),
+                tenant: tenant.to_owned(),
+                name: name.to_owned(),
+            },
         }
     }
 

@@ -7,9 +7,12 @@ use serde::de::DeserializeOwned;
 
 use super::client::Backend;
 use super::dispatch::Dispatcher;
+use super::fake_batch::FakeBatch;
 use super::middleware::Chain;
+use super::named_batch::BatchId;
 use super::{Definition, JobHandle, JobMessage, JobState, JobWorker, Jobs};
 use crate::log::Log;
+use crate::management::JobBatch;
 use crate::{HandlerError, MessageId, Receipt, TestJob};
 
 /// The most jobs that one `drain` runs, besides those that were waiting at the call.
@@ -18,8 +21,8 @@ const FURTHER_RUNS_MAX: usize = 10_000;
 /// Replaces the broker in tests, from [`JobsBuilder::fake`](super::JobsBuilder::fake).
 ///
 /// The fake records each send after its middleware and encoding. It simulates no time, fairness,
-/// retries or duplicates. Its schedules send nothing, and cancellations and lists fail. A tracked
-/// job has failed if its handler has returned any error.
+/// retries or duplicates. Its schedules send nothing, and lists and cancellations of single jobs
+/// fail. A tracked job has failed if its handler has returned any error.
 ///
 /// ```
 /// # use tanda_client::jobs::{Definition, Jobs};
@@ -57,6 +60,8 @@ struct Recorded {
     states: Vec<JobState>,
     /// The failed jobs, as a handler of `NAME.dlq` gets them.
     dead_letters: Vec<JobMessage>,
+    /// The last of a name is its newest.
+    batches: Vec<FakeBatch>,
 }
 
 impl Fake {
@@ -99,7 +104,7 @@ impl Fake {
     }
 
     /// Runs each sent job once with the worker's handlers and middleware, and also the jobs that
-    /// they send. Returns the number of runs.
+    /// they send. The final job of a failed batch does not run. Returns the number of runs.
     ///
     /// # Errors
     /// Stops at the first job that has no handler, or whose handler fails or panics. A handler's
@@ -175,6 +180,51 @@ impl Recorder {
         }
     }
 
+    /// `final_job` has the message, and whether it runs after failures too.
+    pub(super) fn record_batch(
+        &self,
+        id: BatchId,
+        receipts: impl Iterator<Item = Receipt>,
+        final_job: Option<(JobMessage, bool)>,
+    ) {
+        let takes_jobs = |it: JobBatch| it.pending > 0 || it.state == "cancelled";
+        let is_known = self.batch_counts(&id).is_some_and(takes_jobs);
+        let recorded = &mut *self.lock();
+        let known = recorded.batches.iter().rposition(|it| it.id == id);
+        let mut batch = match known.filter(|_| is_known) {
+            Some(index) => recorded.batches.remove(index),
+            None => FakeBatch {
+                id,
+                ..FakeBatch::default()
+            },
+        };
+        let number = |it: Receipt| usize::try_from(u128::from_be_bytes(*it.id.as_bytes())).ok();
+        (batch.jobs).extend(receipts.filter_map(|it| number(it)?.checked_sub(1)));
+        if batch.is_cancelled {
+            batch.cancel(&mut recorded.states);
+        } else if let Some((message, always)) = final_job.filter(|_| batch.final_job.is_none()) {
+            (batch.final_job, batch.always) = (Some(recorded.messages.len()), always);
+            recorded.messages.push(message);
+            recorded.states.push(JobState::Waiting);
+        }
+        recorded.batches.push(batch);
+    }
+
+    pub(super) fn batch_counts(&self, id: &BatchId) -> Option<JobBatch> {
+        let recorded = self.lock();
+        let batch = recorded.batches.iter().rfind(|it| it.id == *id)?;
+        Some(batch.counts(&recorded.states))
+    }
+
+    pub(super) fn cancel_batch(&self, id: &BatchId) -> bool {
+        if self.batch_counts(id).is_none() {
+            self.record_batch(id.clone(), std::iter::empty(), None);
+        }
+        let recorded = &mut *self.lock();
+        let batch = recorded.batches.iter_mut().rfind(|it| it.id == *id);
+        batch.is_some_and(|it| it.cancel(&mut recorded.states))
+    }
+
     /// The fake drops no duplicates, so this is the state of the latest job with the handle.
     pub(super) fn state(&self, handle: &JobHandle) -> JobState {
         let recorded = self.lock();
@@ -210,7 +260,10 @@ impl Recorder {
     }
 
     fn set_state(&self, index: usize, state: JobState) {
-        if let Some(it) = self.lock().states.get_mut(index) {
+        // The job's batch may have been cancelled during its run.
+        if let Some(it @ (JobState::Waiting | JobState::Running)) =
+            self.lock().states.get_mut(index)
+        {
             *it = state;
         }
     }
@@ -222,10 +275,21 @@ impl Recorder {
 
     fn next(&self) -> Option<(usize, JobMessage)> {
         let mut recorded = self.lock();
-        let index = recorded.drained;
-        let message = recorded.messages.get(index)?.clone();
-        recorded.drained += 1;
-        Some((index, message))
+        loop {
+            let index = recorded.drained;
+            let mut message = recorded.messages.get(index)?.clone();
+            recorded.drained += 1;
+            let mut batches = recorded.batches.iter();
+            if let Some(batch) = batches.rfind(|it| it.final_job == Some(index)) {
+                match batch.final_headers(&recorded.states) {
+                    Some(headers) => message.headers.extend(headers),
+                    None => continue,
+                }
+            }
+            if recorded.states.get(index) == Some(&JobState::Waiting) {
+                return Some((index, message));
+            }
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Recorded> {

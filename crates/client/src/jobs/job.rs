@@ -3,7 +3,7 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use super::Jobs;
+use super::{FinishedBatch, Jobs};
 use crate::Delivery;
 
 tokio::task_local! {
@@ -59,6 +59,12 @@ impl JobRun {
     #[must_use]
     pub const fn is_last_attempt(&self) -> bool {
         self.is_last_attempt
+    }
+
+    /// The batch whose final job this is.
+    #[must_use]
+    pub fn batch(&self) -> Option<FinishedBatch> {
+        FinishedBatch::of(&self.delivery)
     }
 
     /// The job's delivery, which has its ID and headers, and can [postpone](Delivery::postpone) it.

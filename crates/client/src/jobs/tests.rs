@@ -1,6 +1,7 @@
 //! What needs no broker. The conformance suite has the rest.
 
 mod arguments;
+mod batches;
 mod control;
 mod outages;
 mod tenants;

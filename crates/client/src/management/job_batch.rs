@@ -1,5 +1,7 @@
 //! Job batches, which count how their jobs end and can store a final job.
 
+use std::collections::BTreeSet;
+
 use data_encoding::BASE64;
 use serde::{Deserialize, Serialize};
 use tanda_api::{
@@ -10,7 +12,7 @@ use tanda_http::percent_encode;
 
 use super::ManagementError;
 use super::http::segment;
-use crate::{Message, Producer, RequestError};
+use crate::{Message, Producer, Receipt, RequestError};
 
 /// Identifies a job batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,7 +93,7 @@ pub struct JobBatch {
     pub name: String,
     /// Empty if the jobs have none.
     pub fairness_key: String,
-    /// `open`, `closed`, `finished` or `cancelled`.
+    /// `open`, `closed`, `finished`, `failed` or `cancelled`.
     pub state: String,
     /// The sum of the other four counts.
     pub total: u64,
@@ -138,7 +140,7 @@ pub struct FinalJobStatus {
     pub error: Option<String>,
 }
 
-/// The job that the broker stores when a batch finishes. It has the batch's fairness key.
+/// The job that the broker stores once all jobs have completed. It has the batch's tenant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[must_use]
 pub struct FinalJob(pub(super) FinalJobSpec);
@@ -149,8 +151,15 @@ impl FinalJob {
         Self(FinalJobSpec {
             queue: queue.into(),
             payload_encoding: Some(Encoding::Base64),
+            only_if_completed: true,
             ..FinalJobSpec::default()
         })
+    }
+
+    /// Stores the job even if others have failed or were removed.
+    pub const fn always(mut self) -> Self {
+        self.0.only_if_completed = false;
+        self
     }
 
     /// Sets the payload.
@@ -188,6 +197,18 @@ impl CloseJobBatchOptions {
     pub const fn allow_empty(mut self) -> Self {
         self.0.allow_empty = true;
         self
+    }
+
+    /// Takes the receipt and the idempotency key of each job. The broker checks the originals of
+    /// the duplicates. Returns the number of the other jobs.
+    pub(crate) fn note_sends(&mut self, sends: Vec<(Receipt, String)>) -> u64 {
+        // With jobs, an unknown batch means that they are elsewhere, so no final job may run.
+        self.0.allow_empty = sends.is_empty();
+        let own = sends.iter().filter(|it| !it.0.duplicate);
+        let own: BTreeSet<_> = own.map(|it| it.0.id).collect();
+        let others = sends.into_iter().filter(|it| !own.contains(&it.0.id));
+        self.0.duplicates = others.map(|(it, key)| (it.id.to_string(), key)).collect();
+        own.len() as u64
     }
 }
 
@@ -228,20 +249,31 @@ pub enum SendJobBatchError {
 }
 
 /// Submits the jobs separately, because a single request could exceed the broker's size limit.
-/// Returns the number of those that are not duplicates.
-pub(super) async fn send(producer: &Producer, jobs: Vec<Message>) -> Result<u64, RequestError> {
+/// Returns their receipts and idempotency keys.
+pub(super) async fn send(
+    producer: &Producer,
+    jobs: Vec<Message>,
+) -> Result<Vec<(Receipt, String)>, RequestError> {
     let mut confirms = Vec::with_capacity(jobs.len());
     let mut result = Ok(());
     for job in jobs {
-        result = producer.submit(job).await.map(|it| confirms.push(it));
+        let key = job
+            .idempotency_key
+            .as_deref()
+            .unwrap_or_default()
+            .to_owned();
+        result = producer
+            .submit(job)
+            .await
+            .map(|it| confirms.push((it, key)));
         if result.is_err() {
             break;
         }
     }
-    let mut stored = 0;
+    let mut sends = Vec::with_capacity(confirms.len());
     // A job that is still in transit would start a new batch after the caller's cancellation.
-    for confirm in confirms {
-        result = result.and(confirm.await.map(|it| stored += u64::from(!it.duplicate)));
+    for (confirm, key) in confirms {
+        result = result.and(confirm.await.map(|it| sends.push((it, key))));
     }
-    result.map(|()| stored)
+    result.map(|()| sends)
 }

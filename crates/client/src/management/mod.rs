@@ -37,7 +37,7 @@ use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use tanda_api::Field;
 use tanda_api::controls::{LimitRequest, PauseRequest, ResumeRequest};
-use tanda_api::job_batch::{BatchHeader, CloseJobBatch};
+use tanda_api::job_batch::BatchHeader;
 use tanda_api::settings::Settings;
 use tanda_http::percent_encode;
 
@@ -399,8 +399,8 @@ impl Management {
     /// `dedup-window`.
     ///
     /// # Errors
-    /// `no_batch_header`, `batch_incomplete`, and those of [`Self::close_job_batch`]. If a send
-    /// fails, the call does not close the batch.
+    /// `no_batch_header`, `batch_incomplete`, `batch_duplicate`, and those of
+    /// [`Self::close_job_batch`]. If a send fails, the call does not close the batch.
     pub async fn send_job_batch(
         &self,
         producer: &Producer,
@@ -409,16 +409,16 @@ impl Management {
         then: Option<FinalJob>,
     ) -> Result<JobBatch, SendJobBatchError> {
         let path = self.path(&id.queue, &id.route("/close")?)?;
-        // With jobs, an unknown batch means that they are elsewhere, so no final job may run.
-        let allow_empty = messages.is_empty();
-        let then = then.map(|it| it.0);
-        let body = json!(CloseJobBatch { then, allow_empty });
         let header_path = self.path(&id.queue, "batch-header")?;
         let BatchHeader { batch_header } = self.http.get(&header_path).await?;
         let jobs = id.jobs(messages, batch_header.as_deref())?;
-        let stored = job_batch::send(producer, jobs)
+        let sends = job_batch::send(producer, jobs)
             .await
             .map_err(SendJobBatchError::Send)?;
+        let options = CloseJobBatchOptions::default();
+        let mut options = then.into_iter().fold(options, CloseJobBatchOptions::then);
+        let stored = options.note_sends(sends);
+        let body = json!(options);
         let close = async {
             if stored > 0 {
                 self.job_batch(id).await?.require_complete(stored)?;
@@ -443,7 +443,7 @@ impl Management {
             .await
     }
 
-    /// Removes a batch's waiting and running jobs. The broker stores no final job.
+    /// Removes a batch's waiting and running jobs, and its final job.
     ///
     /// # Errors
     /// `batch_not_found`, `batch_finished`.
@@ -456,7 +456,7 @@ impl Management {
     /// the queue forgets the batch.
     ///
     /// # Errors
-    /// `batch_not_found`, `batch_finished`.
+    /// `batch_finished`.
     pub async fn block_job_batch(&self, id: &JobBatchId) -> Result<JobBatch, ManagementError> {
         let path = self.path(&id.queue, &(id.route("/cancel")? + "&block=true"))?;
         self.http.call(Method::POST, &path, None).await

@@ -13,11 +13,14 @@ use super::{Kind, begin, put_len, put_long, put_positions, put_short, put_varint
 
 const SET: u8 = 1;
 const FORGOTTEN: u8 = 2;
+const REPLACED: u8 = 3;
 
 const HAS_FINAL_JOB: u8 = 1;
 const IS_STORED: u8 = 2;
 const IS_DROPPED: u8 = 4;
 const IS_OBSOLETE: u8 = 8;
+const IS_STRICT: u8 = 16;
+const HAS_REPLACED: u8 = 32;
 
 /// Identifies a batch in its queue. It is the position of the batch's first job, so it is never
 /// reused, and no job of the batch has a lower position.
@@ -37,6 +40,8 @@ pub(crate) enum Joining<'a> {
 pub(crate) enum JobBatchRecord {
     Set(JobBatchNumber, JobBatch),
     Forgotten(Vec<JobBatchNumber>),
+    /// Debounce has replaced this many of the batch's removed jobs.
+    Replaced(JobBatchNumber, u64),
 }
 
 /// The replicated state of one batch.
@@ -46,6 +51,10 @@ pub(crate) struct JobBatch {
     pub(crate) name: Arc<str>,
     pub(crate) state: JobBatchState,
     pub(crate) jobs: JobCounts,
+    /// The removed jobs that debounce has replaced.
+    pub(crate) replaced: u64,
+    /// The final job runs only if all jobs have completed or were replaced.
+    pub(crate) is_strict: bool,
     /// No job of the batch has a higher position.
     pub(crate) last_position: u64,
     pub(crate) created_at: Millis,
@@ -107,6 +116,11 @@ impl JobBatchRecord {
                 out.push(FORGOTTEN);
                 put_positions(&mut out, numbers);
             }
+            Self::Replaced(number, count) => {
+                out.push(REPLACED);
+                put_varint(&mut out, *number);
+                put_varint(&mut out, *count);
+            }
         }
         out
     }
@@ -115,6 +129,7 @@ impl JobBatchRecord {
         match reader.u8()? {
             SET => Ok(Self::Set(reader.varint()?, JobBatch::decode(reader)?)),
             FORGOTTEN => reader.positions().map(Self::Forgotten),
+            REPLACED => Ok(Self::Replaced(reader.varint()?, decode_count(reader)?)),
             other => Err(reader.problem(&format!("job batch subtype {other} is unknown"))),
         }
     }
@@ -128,6 +143,8 @@ impl JobBatch {
             name: name.into(),
             state: JobBatchState::Open,
             jobs: JobCounts::default(),
+            replaced: 0,
+            is_strict: false,
             last_position: 0,
             created_at: now,
             active_at: now,
@@ -135,6 +152,31 @@ impl JobBatch {
             fate: None,
             is_obsolete: false,
         }
+    }
+
+    /// The state that the counts give a closed batch.
+    pub(crate) const fn state_by_counts(&self) -> JobBatchState {
+        let has_lost_jobs = self.jobs.failed > 0 || self.jobs.removed > self.replaced;
+        match self.jobs.pending {
+            0 if self.is_strict && has_lost_jobs => JobBatchState::Failed,
+            0 => JobBatchState::Finished,
+            _ => JobBatchState::Closed,
+        }
+    }
+
+    /// Whether a new job of this name joins the batch, instead of starting another.
+    pub(crate) const fn takes_jobs(&self) -> bool {
+        match self.state {
+            JobBatchState::Open | JobBatchState::Closed | JobBatchState::Blocked => true,
+            // The leader is about to log that a redrive has reopened the batch.
+            JobBatchState::Failed => self.jobs.pending > 0,
+            JobBatchState::Finished | JobBatchState::Cancelled => false,
+        }
+    }
+
+    /// Whether a job or the final job can still come from the batch.
+    pub(crate) fn is_cancellable(&self) -> bool {
+        !self.state.has_ended() || self.waiting_job().is_some()
     }
 
     /// The final job, if it must be sent.
@@ -185,7 +227,9 @@ impl JobBatch {
             (u8::from(self.then.is_some()) * HAS_FINAL_JOB)
                 | (u8::from(self.fate == Some(Fate::Stored)) * IS_STORED)
                 | (u8::from(self.fate == Some(Fate::Dropped)) * IS_DROPPED)
-                | (u8::from(self.is_obsolete) * IS_OBSOLETE),
+                | (u8::from(self.is_obsolete) * IS_OBSOLETE)
+                | (u8::from(self.is_strict) * IS_STRICT)
+                | (u8::from(self.replaced > 0) * HAS_REPLACED),
         );
         out.push(match self.state {
             JobBatchState::Open => 1,
@@ -193,12 +237,16 @@ impl JobBatch {
             JobBatchState::Finished => 3,
             JobBatchState::Cancelled => 4,
             JobBatchState::Blocked => 5,
+            JobBatchState::Failed => 6,
         });
         put_short(out, self.key.as_bytes());
         put_short(out, self.name.as_bytes());
         let jobs = self.jobs;
         for count in [jobs.pending, jobs.completed, jobs.failed, jobs.removed] {
             put_varint(out, count);
+        }
+        if self.replaced > 0 {
+            put_varint(out, self.replaced);
         }
         put_varint(out, self.last_position);
         out.extend(self.created_at.0.to_be_bytes());
@@ -222,7 +270,8 @@ impl JobBatch {
         let flags = reader.u8()?;
         Ok(Self {
             is_obsolete: flags & IS_OBSOLETE != 0,
-            fate: match flags & !(HAS_FINAL_JOB | IS_OBSOLETE) {
+            is_strict: flags & IS_STRICT != 0,
+            fate: match flags & !(HAS_FINAL_JOB | IS_OBSOLETE | IS_STRICT | HAS_REPLACED) {
                 0 => None,
                 IS_STORED => Some(Fate::Stored),
                 IS_DROPPED => Some(Fate::Dropped),
@@ -234,6 +283,7 @@ impl JobBatch {
                 3 => JobBatchState::Finished,
                 4 => JobBatchState::Cancelled,
                 5 => JobBatchState::Blocked,
+                6 => JobBatchState::Failed,
                 other => return Err(reader.problem(&format!("batch state {other} is unknown"))),
             },
             key: reader.short()?.into(),
@@ -243,6 +293,10 @@ impl JobBatch {
                 completed: decode_count(reader)?,
                 failed: decode_count(reader)?,
                 removed: decode_count(reader)?,
+            },
+            replaced: match flags & HAS_REPLACED {
+                0 => 0,
+                _ => decode_count(reader)?,
             },
             last_position: reader.varint()?,
             created_at: reader.millis()?,
@@ -288,7 +342,14 @@ mod tests {
             content_type: Some("text/plain".to_owned()),
             payload: "final".into(),
         };
-        let fates = [None, None, Some(Fate::Stored), Some(Fate::Dropped), None];
+        let fates = [
+            None,
+            None,
+            Some(Fate::Stored),
+            Some(Fate::Dropped),
+            None,
+            None,
+        ];
         let batches = JobBatchState::ALL
             .into_iter()
             .chain([JobBatchState::Blocked])
@@ -302,6 +363,8 @@ mod tests {
                     failed: 3,
                     removed: 4,
                 },
+                replaced: u64::from(fate.is_some()) * 300,
+                is_strict: state != JobBatchState::Closed,
                 last_position: 1 << 40,
                 active_at: Millis(8),
                 then: (state != JobBatchState::Open).then(|| job.clone().into()),
@@ -311,7 +374,7 @@ mod tests {
         let forgotten = JobBatchRecord::Forgotten(vec![1, 2, 900]);
         for record in batches
             .map(|it| JobBatchRecord::Set(500, it))
-            .chain([forgotten])
+            .chain([forgotten, JobBatchRecord::Replaced(500, 2)])
         {
             let bytes = record.to_bytes(QueueId(3), Millis(9));
             assert_eq!(read(&bytes), Ok(record));
@@ -326,7 +389,7 @@ mod tests {
         let record = JobBatchRecord::Set(1, JobBatch::new("", "doc", Millis(7)));
         for (offset, field) in [(26, "subtype"), (28, "flags"), (29, "state")] {
             let mut bytes = record.to_bytes(QueueId(3), Millis(9));
-            bytes[offset] = 16;
+            bytes[offset] = 64;
             assert!(read(&bytes).unwrap_err().problem.contains(field));
         }
     }

@@ -36,7 +36,11 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
         draft("batch_idle", text(it).idle(summary.idle))
             .ends("The broker forgets the batch at the end of its batch-retention.")
     });
-    blocked.into_iter().chain(idle).collect()
+    let failed = facts.failed_job_batches.map(|it| {
+        draft("batch_failed", text(&it.latest).failed(it.count))
+            .ends("The broker forgets the batch at the end of its batch-retention.")
+    });
+    blocked.into_iter().chain(failed).chain(idle).collect()
 }
 
 /// Writes the cause and the advice for a batch that is one of `count` with the same problem.
@@ -67,15 +71,31 @@ impl JobBatchText<'_> {
         (cause, advice.to_owned())
     }
 
+    pub(crate) fn failed(&self, count: u64) -> (String, String) {
+        let jobs = self.batch.jobs;
+        let cause = format!(
+            "Batch {} has failed, so its final job has not run. Of its jobs, {} completed, {} \
+             failed, and {} were removed.{}",
+            self.name(),
+            grouped(jobs.completed),
+            grouped(jobs.failed),
+            grouped(jobs.removed),
+            total(count, "have failed"),
+        );
+        let arguments = [self.queue, &self.batch.name];
+        let cancel = (self.commands).queue("batch cancel", &arguments, &key_flag(self.key()));
+        let repair = match jobs.failed {
+            0 => "Send its jobs again as a new batch",
+            _ => "Fix the cause and redrive the dead letters, so that the batch can finish",
+        };
+        (cause, format!("{repair}, or end it with {cancel}."))
+    }
+
     pub(crate) fn idle(&self, count: u64) -> (String, String) {
         let name = self.name();
         let time = rough(self.batch.idle_ms.unwrap_or(0));
-        let mut cause = format!("Batch {name} is open, and has had no pending job for {time}.");
-        if count > 1 {
-            let is_exact = count < u64::from(PAGE_JOB_BATCHES_MAX);
-            let start = if is_exact { "In total," } else { "At least" };
-            cause.push_str(&format!(" {start} {} batches are idle.", grouped(count)));
-        }
+        let cause = format!("Batch {name} is open, and has had no pending job for {time}.")
+            + &total(count, "are idle");
         let arguments = [self.queue, &self.batch.name];
         let close = (self.commands).queue("batch close", &arguments, &key_flag(self.key()));
         let advice = format!(
@@ -92,6 +112,16 @@ impl JobBatchText<'_> {
 
     fn key(&self) -> Option<&str> {
         Some(self.batch.fairness_key.as_str()).filter(|it| !it.is_empty())
+    }
+}
+
+/// A further sentence, if several batches have the problem.
+fn total(count: u64, predicate: &str) -> String {
+    let is_exact = count < u64::from(PAGE_JOB_BATCHES_MAX);
+    let start = if is_exact { "In total," } else { "At least" };
+    match count {
+        0 | 1 => String::new(),
+        _ => format!(" {start} {} batches {predicate}.", grouped(count)),
     }
 }
 

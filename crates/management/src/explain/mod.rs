@@ -33,9 +33,14 @@ use tanda_model::{
     cost::CostTurn,
     manage::policy::ThrottleOverride,
     manage::{
-        controls::ControlReport, failures::FailureReport, job_batches::JobBatchSummary,
-        messages::MessageReport, outcomes::JobReport, schedules::ScheduleReport,
-        settings::SettingsReport, work::WorkReport,
+        controls::ControlReport,
+        failures::FailureReport,
+        job_batches::{FailedJobBatches, JobBatchSummary},
+        messages::MessageReport,
+        outcomes::JobReport,
+        schedules::ScheduleReport,
+        settings::SettingsReport,
+        work::WorkReport,
     },
     settings::{Setting, SettingValue, Source},
     throttle::faults::Starvation,
@@ -79,6 +84,7 @@ pub(crate) struct Facts<'a> {
     /// A schedule that has a miss.
     pub(crate) missed: Option<&'a ScheduleReport>,
     pub(crate) job_batches: Option<&'a JobBatchSummary>,
+    pub(crate) failed_job_batches: Option<&'a FailedJobBatches>,
     /// The message to explain, with its history.
     pub(crate) message: Option<&'a MessageReport>,
     pub(crate) vhost: &'a str,

@@ -43,6 +43,8 @@ features! {
     AppliedUsers since 7,
     /// The request `SetOwnSchedule`.
     OwnSchedules since 7,
+    /// A batch can fail, and can be cancelled after its final job was stored.
+    FailedJobBatches since 7,
 }
 
 impl Feature {

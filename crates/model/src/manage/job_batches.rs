@@ -19,12 +19,17 @@ pub const KEY_JOB_BATCHES_MAX: u64 = 100_000;
 pub const FINAL_JOB_BYTES_MAX: usize = 64 << 10;
 /// The most headers that a client can give a final job.
 pub const FINAL_JOB_HEADERS_MAX: usize = 64;
-/// The headers that the broker gives a final job: the batch's name and its three counts.
-pub const FINAL_JOB_HEADERS: [&str; 4] = [
-    "x-batch",
+/// The header of a final job that has the batch's name.
+pub const NAME_HEADER: &str = "x-batch";
+/// The header of a final job that names the batch's queue.
+pub const QUEUE_HEADER: &str = "x-batch-queue";
+/// The headers that the broker gives a final job.
+pub const FINAL_JOB_HEADERS: [&str; 5] = [
+    NAME_HEADER,
     "x-batch-completed",
     "x-batch-failed",
     "x-batch-removed",
+    QUEUE_HEADER,
 ];
 /// An open batch is idle once it has had no pending job for this time.
 pub const IDLE_MS: u64 = 3_600_000;
@@ -40,7 +45,7 @@ family! { JobBatches:
         /// An unknown batch is created, and finishes at once.
         allow_empty: bool,
     } -> Result<JobBatchUpdate, JobBatchError>;
-    /// Removes the jobs of an unfinished batch, or else drops the waiting final jobs of the name.
+    /// Removes the jobs and the waiting final jobs of all batches of a name.
     /// The reply follows the removal, except for jobs that wait for `on-failure` or are on their
     /// way to another queue.
     CancelJobBatch {
@@ -75,7 +80,8 @@ family! { JobBatches:
         /// The queue's name.
         queue: String,
     } -> Result<Box<JobBatchSummary>, JobBatchError>;
-    /// Like [`CancelJobBatch`], and the batch becomes [`JobBatchState::Blocked`].
+    /// Like [`CancelJobBatch`], and the batch becomes [`JobBatchState::Blocked`]. An unknown batch
+    /// is created.
     BlockJobBatch {
         /// The batch.
         batch: JobBatchRef,
@@ -87,6 +93,23 @@ family! { JobBatches:
         /// The final job.
         job: Box<FinalJob>,
     } -> Option<String>;
+    /// Like [`CloseJobBatch`], but the batch fails unless all its jobs complete.
+    CloseJobBatchStrictly {
+        /// The rule applies only if this gives the batch its final job.
+        close: CloseJobBatch,
+    } -> Result<JobBatchUpdate, JobBatchError>;
+    /// Marks a finished batch as cancelled, after the caller has removed its stored final job.
+    DropStoredFinalJob {
+        /// The batch.
+        batch: JobBatchRef,
+    } -> Result<(), JobBatchError>;
+    /// Reports the failed batches of a queue, if it has any.
+    ShowFailedJobBatches {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The queue's name.
+        queue: String,
+    } -> Option<FailedJobBatches>;
 }
 
 /// Identifies a batch in the broker.
@@ -137,6 +160,9 @@ pub enum JobBatchState {
     Cancelled,
     /// The batch is cancelled, and the broker also removes later jobs of its name.
     Blocked,
+    /// All jobs have left, but the final job needs all of them to complete. A redrive makes the
+    /// batch `Closed` again.
+    Failed,
 }
 
 /// The jobs of a batch.
@@ -219,6 +245,7 @@ pub struct JobBatchPage {
 #[expect(missing_docs, reason = "a field counts the state of that name")]
 pub struct JobBatchCounts {
     pub open: u64,
+    /// Includes the failed batches.
     pub closed: u64,
     pub finished: u64,
     pub cancelled: u64,
@@ -244,6 +271,19 @@ pub struct JobBatchSummary {
     pub blocked: Option<Box<JobBatchReport>>,
 }
 
+/// The failed batches of one queue, without those whose name a newer batch has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedJobBatches {
+    /// The queue's virtual host.
+    pub vhost: VhostId,
+    /// The queue's name.
+    pub queue: Arc<str>,
+    /// Their number, up to [`PAGE_JOB_BATCHES_MAX`].
+    pub count: u64,
+    /// The one that has failed last.
+    pub latest: Box<JobBatchReport>,
+}
+
 /// Why a request changed nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobBatchError {
@@ -253,7 +293,7 @@ pub enum JobBatchError {
     NotFound,
     /// The batch is unknown, and the queue has no `batch-header`.
     NoJobBatchHeader,
-    /// Retired.
+    /// The group's cluster version is too low for the request.
     NeedsFinalize,
     /// The batch has finished and no final job waits, so there is nothing to cancel.
     Finished,
@@ -321,7 +361,13 @@ impl FinalJob {
 
 impl JobBatchState {
     /// The states that have their own names.
-    pub const ALL: [Self; 4] = [Self::Open, Self::Closed, Self::Finished, Self::Cancelled];
+    pub const ALL: [Self; 5] = [
+        Self::Open,
+        Self::Closed,
+        Self::Finished,
+        Self::Cancelled,
+        Self::Failed,
+    ];
 
     /// The name in the HTTP API.
     #[must_use]
@@ -331,6 +377,7 @@ impl JobBatchState {
             Self::Closed => "closed",
             Self::Finished => "finished",
             Self::Cancelled | Self::Blocked => "cancelled",
+            Self::Failed => "failed",
         }
     }
 
@@ -371,9 +418,12 @@ impl Request {
             Self::CloseJobBatch(CloseJobBatch { batch, .. })
             | Self::CancelJobBatch(CancelJobBatch { batch })
             | Self::BlockJobBatch(BlockJobBatch { batch })
+            | Self::DropStoredFinalJob(DropStoredFinalJob { batch })
             | Self::ShowJobBatch(ShowJobBatch { batch }) => (batch.vhost, &batch.queue),
+            Self::CloseJobBatchStrictly(it) => (it.close.batch.vhost, &it.close.batch.queue),
             Self::CheckFinalJob(CheckFinalJob { batch, job }) => (batch.vhost, &job.queue),
             Self::ListJobBatches(ListJobBatches { vhost, queue, .. })
+            | Self::ShowFailedJobBatches(ShowFailedJobBatches { vhost, queue })
             | Self::SummarizeJobBatches(SummarizeJobBatches { vhost, queue }) => (*vhost, queue),
         }
     }
@@ -383,7 +433,11 @@ impl Request {
     pub const fn is_read(&self) -> bool {
         !matches!(
             self,
-            Self::CloseJobBatch(_) | Self::CancelJobBatch(_) | Self::BlockJobBatch(_)
+            Self::CloseJobBatch(_)
+                | Self::CancelJobBatch(_)
+                | Self::BlockJobBatch(_)
+                | Self::CloseJobBatchStrictly(_)
+                | Self::DropStoredFinalJob(_)
         )
     }
 }

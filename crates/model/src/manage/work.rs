@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::failures::FailureReport;
-use super::job_batches::JobBatchSummary;
+use super::job_batches::{FailedJobBatches, JobBatchSummary};
 use super::monitor::Slice;
 use super::outcomes::JobReport;
 use super::shares::ShareReport;
@@ -190,6 +190,11 @@ family! { Work:
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<(VhostId, Arc<str>, FailureReport)>>;
+    /// Like [`super::monitor::SampleQueues`], for the queues that have a failed job batch.
+    SampleFailedJobBatches {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+    } -> Slice<Vec<FailedJobBatches>>;
 }
 
 /// Selects the queues that match every field.
@@ -327,6 +332,7 @@ impl Reply {
                 lanes.map(|it| size_of_val(it) + it.key.len()).sum()
             }
             Self::SampleJobBatches(slice) => slice.part.len() * KEY_BYTES,
+            Self::SampleFailedJobBatches(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleThrottleFaults(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleVhostMemory(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleLargeQueues(slice) => slice.part.len() * KEY_BYTES,

@@ -7,7 +7,6 @@ import (
 
 	"tanda.invalid/guides/internal/example"
 	"tanda.invalid/tanda/jobs"
-	"tanda.invalid/tanda/manage"
 )
 
 type Page struct {
@@ -30,8 +29,7 @@ func send(ctx context.Context, client *jobs.Client, upload string) error {
 }
 
 func printProgress(ctx context.Context, client *jobs.Client, upload string) error {
-	id := manage.JobBatchID{Queue: "pages", FairnessKey: "acme", Name: upload}
-	batch, err := client.Manage().JobBatch(ctx, id)
+	batch, err := Convert.Batch(client, upload, "acme").Counts(ctx)
 	if err != nil {
 		return err
 	}
@@ -40,13 +38,11 @@ func printProgress(ctx context.Context, client *jobs.Client, upload string) erro
 }
 
 func cancel(ctx context.Context, client *jobs.Client, upload string) error {
-	id := manage.JobBatchID{Queue: "pages", FairnessKey: "acme", Name: upload}
-	batch, err := client.Manage().CancelJobBatch(ctx, id)
-	if err != nil {
-		return err
+	isCancelled, err := Convert.Batch(client, upload, "acme").Cancel(ctx)
+	if isCancelled {
+		fmt.Println(upload, "is cancelled")
 	}
-	fmt.Printf("%s is %s\n", batch.Name, batch.State)
-	return nil
+	return err
 }
 
 func main() { example.Main(run) }
@@ -59,8 +55,7 @@ func run(ctx context.Context, client *jobs.Client) error {
 	worker := jobs.NewWorker(client, nil)
 	Convert.Handle(worker, func(context.Context, *jobs.Job[Page]) error { return nil })
 	Assemble.Handle(worker, func(_ context.Context, job *jobs.Job[Document]) error {
-		failed := job.Delivery.Headers["x-batch-failed"]
-		assembled <- fmt.Sprintf("assembled %s, with %s failed pages", job.Args.Upload, failed)
+		assembled <- fmt.Sprintf("assembled %s, with %d failed pages", job.Args.Upload, job.Batch.Failed)
 		return nil
 	})
 	stop := example.Start(ctx, worker)

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 
+	"tanda.invalid/tanda/jobs"
 	"tanda.invalid/tanda/manage"
 )
 
@@ -45,7 +46,7 @@ func finalJob(a object) *manage.FinalJob {
 		return nil
 	}
 	m := filaMessage(a)
-	return &manage.FinalJob{Queue: m.Queue, Payload: m.Payload, Headers: m.Headers, ContentType: a.string("content_type")}
+	return &manage.FinalJob{Queue: m.Queue, Payload: m.Payload, Headers: m.Headers, ContentType: a.string("content_type"), Always: a.bool("always")}
 }
 
 func jobBatch(b manage.JobBatch) object {
@@ -58,4 +59,16 @@ func jobBatch(b manage.JobBatch) object {
 		"completed": b.Completed, "failed": b.Failed, "removed": b.Removed, "created_at_ms": unixMS(b.CreatedAt),
 		"final_job": final, "changed": b.Changed,
 	}
+}
+
+func namedBatch(a object) jobs.NamedBatch {
+	h := jobsOf(a)
+	return h.definition(a.string("name")).Batch(h.client, a.string("batch"), a.string("tenant"))
+}
+
+func finishedBatch(b *jobs.FinishedBatch) object {
+	if b == nil {
+		return nil
+	}
+	return object{"name": b.Name, "completed": b.Completed, "failed": b.Failed, "removed": b.Removed}
 }

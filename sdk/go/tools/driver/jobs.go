@@ -110,9 +110,27 @@ var jobsCommands = map[string]command{
 		var final *jobs.Final
 		if f := a.object("final"); f != nil {
 			final = h.definition(f.string("name")).Final(argsOf(f.object("args")))
+			if f.bool("always") {
+				final = final.Always()
+			}
 		}
 		d, items := h.definition(a.string("name")), each(a.objects("items"), argsOf)
-		return nil, d.SendBatch(ctx, h.client, a.string("batch"), items, final, sendOptions(a)...)
+		options := sendOptions(a)
+		if a.bool("keyed") {
+			options = append(options, jobs.IdempotencyKey("k"))
+		}
+		return nil, d.SendBatch(ctx, h.client, a.string("batch"), items, final, options...)
+	},
+	"jobs.batch_counts": func(ctx context.Context, a object) (object, error) {
+		counts, err := namedBatch(a).Counts(ctx)
+		if counts.State == "" {
+			return object{"batch": nil}, err
+		}
+		return object{"batch": jobBatch(counts)}, err
+	},
+	"jobs.cancel_batch": func(ctx context.Context, a object) (object, error) {
+		cancelled, err := namedBatch(a).Cancel(ctx)
+		return object{"cancelled": cancelled}, err
 	},
 	"jobs.schedule": func(ctx context.Context, a object) (object, error) {
 		h := jobsOf(a)

@@ -61,7 +61,7 @@ func jobHandler[Args interface{ object() object }](a object) func(context.Contex
 		emit(object{
 			"event": "run", "worker": a["worker"], "run": number(finished), "name": job.Name,
 			"args": job.Args.object(), "tenant": job.Tenant, "attempt": job.Attempt, "is_last": job.IsLast,
-			"middleware": ctx.Value(lettersKey{}),
+			"middleware": ctx.Value(lettersKey{}), "batch": finishedBatch(job.Batch),
 		})
 		if a.bool("ignore_cancel") {
 			ctx = context.WithoutCancel(ctx)

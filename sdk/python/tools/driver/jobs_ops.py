@@ -6,6 +6,7 @@ from base64 import b64decode, b64encode
 from concurrent import futures
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
+from dataclasses import asdict
 from typing import Any
 
 import tanda
@@ -96,6 +97,7 @@ class _Run(futures.Future[dict[str, Any]]):
         context.jobs[number := next(context.numbers)] = self
         seen = {"name": job.name, "args": args, "tenant": job.tenant, "attempt": job.attempt}
         seen |= {"is_last": job.is_last_attempt, "middleware": _letters.get()}
+        seen["batch"] = job.batch and asdict(job.batch)
         emit({"event": "run", "worker": worker, "run": number, **seen})
 
     def finish(self, outcome: dict[str, Any] | Exception) -> None:
@@ -186,9 +188,30 @@ def _to_suite(created: tanda.fila.Message) -> object:
 async def send_batch(
     context: Context, jobs: _Handle, batch: str, items: Any, final: Any = None, **options: Any
 ) -> None:
-    messages = [jobs.select(**options).message(**it) for it in items]
+    keyed = options.pop("keyed", False)
+    keys = [{"idempotency_key": f"k/{it}"} if keyed else {} for it in range(len(items))]
+    messages = [
+        jobs.select(**options | key).message(**it) for it, key in zip(items, keys, strict=True)
+    ]
     then = final and jobs.select(**options | {"name": final["name"]}).message(**final["args"])
-    await context.call(jobs.jobs.send_batch, batch, messages, then=then)
+    always = bool(final and final.get("always"))
+    await context.call(jobs.jobs.send_batch, batch, messages, then=then, always=always)
+
+
+async def batch_counts(
+    context: Context, jobs: _Handle, name: str, batch: str, tenant: str
+) -> object:
+    counts = await context.call(
+        jobs.jobs.batch(jobs.select(name=name), batch, tenant=tenant).counts
+    )
+    return {"batch": counts and asdict(counts)}
+
+
+async def cancel_batch(
+    context: Context, jobs: _Handle, name: str, batch: str, tenant: str
+) -> object:
+    cancel = jobs.jobs.batch(jobs.select(name=name), batch, tenant=tenant).cancel
+    return {"cancelled": await context.call(cancel)}
 
 
 def _when(options: dict[str, Any]) -> Cron | Every:

@@ -3,7 +3,8 @@ import type { FilaClient } from "../fila/client.js";
 import type { Sent } from "../fila/model.js";
 import type { Runnable } from "../fila/run.js";
 import type { Management } from "../management/client.js";
-import type { Batch } from "./batch.js";
+import type { JobBatch } from "../management/model.js";
+import type { Batch, BatchId } from "./batch.js";
 import type { Dispatcher } from "./dispatcher.js";
 import type { Reference } from "./keys.js";
 import type {
@@ -42,6 +43,8 @@ export interface Backend {
   client(): Promise<FilaClient>;
   send(message: JobMessage, signal?: AbortSignal): Promise<Sent>;
   sendBatch(batch: Batch): Promise<void>;
+  batchCounts(batch: BatchId): Promise<JobBatch | undefined>;
+  cancelBatch(batch: BatchId): Promise<boolean>;
   schedule(change: Change): Promise<void>;
   /** Returns the schedules of all queues that the login may read, which must include `needed`. */
   existingSchedules(needed: readonly string[]): Promise<ExistingSchedule[]>;

@@ -11,6 +11,13 @@ interface Contents {
   messages: JobMessage[];
   /** The middleware has run for this job. */
   final: JobMessage | undefined;
+  always: boolean;
+}
+
+export interface BatchId {
+  queue: string;
+  name: string;
+  tenant: string;
 }
 
 /**
@@ -21,17 +28,21 @@ export class Batch {
   readonly queue: string;
   readonly name: string;
   readonly messages: JobMessage[];
+  readonly always: boolean;
+  /** The idempotency key of each job, as the middleware has left it. */
+  readonly keys: (string | undefined)[] = [];
   tenant: string;
 
   readonly #final: JobMessage | undefined;
   readonly #sender: Sender;
   #hasJob = false;
 
-  constructor({ queue, name, tenant, messages, final }: Contents, sender: Sender) {
+  constructor({ queue, name, tenant, messages, final, always }: Contents, sender: Sender) {
     this.queue = queue;
     this.name = name;
     this.tenant = tenant;
     this.messages = messages;
+    this.always = always;
     this.#final = final;
     this.#sender = sender;
     const ofFinal = final && tenantIn(final);
@@ -44,9 +55,12 @@ export class Batch {
   }
 
   /** Sends one job through the middleware. */
-  send(message: JobMessage): Promise<Sent> {
+  send(message: JobMessage, index: number): Promise<Sent> {
     // Waiting for all jobs before the first send would block a middleware that limits concurrency.
-    return this.#sender.send(message, undefined, (it) => this.#admit(tenantIn(it)));
+    return this.#sender.send(message, undefined, (it) => {
+      this.#admit(tenantIn(it));
+      this.keys[index] = it.idempotencyKey;
+    });
   }
 
   #admit(tenant: string): void {

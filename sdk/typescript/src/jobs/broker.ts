@@ -11,9 +11,10 @@ import type { Route, Worker } from "../fila/worker.js";
 import { Management } from "../management/client.js";
 import { isRefusal, isUnavailable, ManagementError } from "../management/errors.js";
 import { segment } from "../management/http.js";
-import { closeIfComplete, countStored, toJobs } from "../management/job-batches.js";
+import { closeIfComplete, tally, toJobs } from "../management/job-batches.js";
+import type { JobBatch } from "../management/model.js";
 import type { Backend, ExistingSchedule } from "./backend.js";
-import type { Batch } from "./batch.js";
+import type { Batch, BatchId } from "./batch.js";
 import type { Dispatcher } from "./dispatcher.js";
 import { Endpoint } from "./endpoint.js";
 import { Lookup } from "./lookup.js";
@@ -108,14 +109,33 @@ export class Broker implements Backend {
     // A final job that its queue refuses must fail the call before any job is stored.
     await this.#finalJob(batch);
     const jobs = toJobs(messages, { queue, name, fairnessKey: batch.tenant, header });
-    const sends = jobs.map(async (it) => batch.send(it as JobMessage));
-    const stored = countStored(await Promise.allSettled(sends));
+    const sends = jobs.map(async (it, index) => batch.send(it as JobMessage, index));
+    const { stored, duplicates } = tally(await Promise.allSettled(sends), batch.keys);
     const owner = { fairnessKey: batch.tenant || undefined };
     const close = async () => {
       const closing = { finalJob: await this.#finalJob(batch), allowEmpty: jobs.length === 0 };
-      return management.closeJobBatch(queue, name, { ...owner, ...closing });
+      return management.closeJobBatch(queue, name, { ...owner, ...closing, duplicates });
     };
     await closeIfComplete(stored, () => management.jobBatch(queue, name, owner), close);
+  }
+
+  batchCounts({ queue, name, tenant }: BatchId): Promise<JobBatch | undefined> {
+    return this.management.jobBatch(queue, name, { fairnessKey: tenant }).catch((error) => {
+      if (!isRefusal(error, "batch_not_found", "queue_not_found")) throw error;
+      return undefined;
+    });
+  }
+
+  async cancelBatch({ queue, name, tenant }: BatchId): Promise<boolean> {
+    const block = () =>
+      this.management.cancelJobBatch(queue, name, { fairnessKey: tenant, block: true });
+    try {
+      // A block must precede the first job, which would create the queue.
+      return (await this.#queues.creating(queue, block)).changed;
+    } catch (error) {
+      if (!isRefusal(error, "batch_finished")) throw error;
+      return false;
+    }
   }
 
   async schedule({ name, message: job, times, jobNames }: Change): Promise<void> {
@@ -182,10 +202,10 @@ export class Broker implements Backend {
     }
   }
 
-  async #finalJob({ final }: Batch) {
+  async #finalJob({ final, always }: Batch) {
     if (!final) return undefined;
     const { queue, payload, headers } = await this.#queues.adapt(final);
-    return { queue, payload, headers };
+    return { queue, payload, headers, always };
   }
 
   async #retrying(queue: string, signal: AbortSignal, start: () => Promise<Worker>) {

@@ -174,6 +174,19 @@ class Run implements Job {
     this.#source = source;
   }
 
+  get batch(): Job["batch"] {
+    const { headers } = this.delivery;
+    const name = headers["x-batch"];
+    if (name === undefined || !("x-batch-completed" in headers)) return undefined;
+    const count = (of: string) => Number(headers[`x-batch-${of}`]);
+    return {
+      name,
+      completed: count("completed"),
+      failed: count("failed"),
+      removed: count("removed"),
+    };
+  }
+
   get signal(): AbortSignal {
     return this.#source.signal;
   }

@@ -12,7 +12,7 @@ import {
 } from "../core/unknown-options.js";
 import type { FilaClient } from "../fila/client.js";
 import { WORKER_OPTIONS } from "../fila/consumer.js";
-import type { Sent } from "../fila/model.js";
+import type { Key, Sent } from "../fila/model.js";
 import { runWorkers } from "../fila/run.js";
 import type { Management } from "../management/client.js";
 import type { Backend } from "./backend.js";
@@ -168,7 +168,7 @@ export class Jobs {
   ): Promise<void> {
     return this.#sending(async () => {
       checkOptions("sendBatch", options, BATCH_OPTIONS);
-      checkOptions("final", options.final, { job: true, args: true });
+      checkOptions("final", options.final, { job: true, args: true, always: true });
       const tenant = tenantOf(options.tenant);
       const build = async (args: Input) => {
         const idempotencyKey = options.idempotencyKey?.(args);
@@ -177,9 +177,25 @@ export class Jobs {
       const messages = await Promise.all(Array.from(items, build));
       const last = options.final;
       const final = last && (await this.prepare(last.job, last.args, { tenant }));
-      const contents = { queue: job.queue, name, tenant, messages, final };
+      const contents = { queue: job.queue, name, tenant, messages, final, always: !!last?.always };
       await this.#backend.sendBatch(new Batch(contents, this.#sender));
     });
+  }
+
+  /** Returns the batch `name` in the queue of `job`, without I/O. `tenant` is `""` for none. */
+  batch(
+    job: JobDefinition<never, unknown>,
+    name: string,
+    options: { tenant: Key },
+  ): model.NamedBatch {
+    checkOptions("batch", options, { tenant: true });
+    // A default could cancel another batch, and report success.
+    if (options?.tenant == null) throw new TypeError('the tenant is missing; pass "" for none');
+    const id = { queue: job.queue, name, tenant: tenantOf(options.tenant) };
+    return {
+      counts: () => this.#backend.batchCounts(id),
+      cancel: () => this.#backend.cancelBatch(id),
+    };
   }
 
   /**

@@ -4,7 +4,7 @@ import type { Abortable, ClientOptions, TlsOptions } from "../core/options.js";
 import type { WorkOptions } from "../fila/consumer.js";
 import type { Delivery } from "../fila/delivery.js";
 import type { Key, Sent } from "../fila/model.js";
-import type { ScheduleSpec } from "../management/model.js";
+import type { JobBatch, ScheduleSpec } from "../management/model.js";
 import type { JobDefinition } from "./definition.js";
 import type { StandardSchema } from "./schema.js";
 
@@ -127,9 +127,27 @@ export interface JobEntry {
 export interface BatchOptions<Input, Final> extends Omit<MessageOptions, "idempotencyKey"> {
   /** With a key for each job, the call is safe to repeat. */
   idempotencyKey?: (args: Input) => Key;
-  /** The broker sends this job for the same tenant, once the batch has finished. */
-  final?: { job: JobDefinition<Final, unknown>; args: NoInfer<Final> };
+  /**
+   * The broker sends this job for the same tenant, once all others have completed. With `always`,
+   * it also does so if some have failed or were removed.
+   */
+  final?: { job: JobDefinition<Final, unknown>; args: NoInfer<Final>; always?: boolean };
 }
+
+/** The result of `Jobs.batch`. */
+export interface NamedBatch {
+  /** Returns the state and the counts, or nothing before the first job and after the retention. */
+  counts(): Promise<JobBatch | undefined>;
+  /**
+   * Removes the batch's jobs and its final job, whether they wait, run, or are sent later. The name
+   * stays blocked for the queue's `batch-retention`. The result is `false` if the batch was already
+   * cancelled, or if it and its final job have ended.
+   */
+  cancel(): Promise<boolean>;
+}
+
+/** How the jobs of a batch have ended. */
+export type FinishedBatch = Pick<JobBatch, "name" | "completed" | "failed" | "removed">;
 
 /** The options of `Jobs.schedule`. Pass `cron` or `everyMs`. */
 export interface ScheduleOptions
@@ -159,6 +177,8 @@ export interface Job {
   readonly attempt: number;
   /** Whether a failure of this run fails the job for good. */
   readonly isLastAttempt: boolean;
+  /** The batch whose final job this is. */
+  readonly batch: FinishedBatch | undefined;
   /** Aborted after `timeoutMs`, a lost lease, or the grace period of a shutdown. */
   readonly signal: AbortSignal;
   /** Values that the middleware and the handler share. Each run starts with an empty object. */

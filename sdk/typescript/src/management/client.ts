@@ -25,7 +25,7 @@ import {
   toScheduleRequest,
 } from "./fields.js";
 import { Http, queuePath, segment, stringify } from "./http.js";
-import { closeIfComplete, countStored, toJobs } from "./job-batches.js";
+import { closeIfComplete, tally, toJobs } from "./job-batches.js";
 import type * as model from "./model.js";
 import { compare, DEFAULTS, type Setting } from "./settings.js";
 
@@ -293,8 +293,10 @@ export class Management {
     const body = toClosingRequest(finalJob, given.length === 0);
     const header = await this.#batchHeader(queue, signal);
     const jobs = toJobs(given, { queue, name, fairnessKey, header });
-    const stored = countStored(await producer.sendBatch(jobs, { signal }));
-    const close = async () => toJobBatch(await this.#http.request("POST", path, signal, body));
+    const keys = jobs.map((it) => it.idempotencyKey);
+    const { stored, duplicates } = tally(await producer.sendBatch(jobs, { signal }), keys);
+    const close = async () =>
+      toJobBatch(await this.#http.request("POST", path, signal, { ...body, duplicates }));
     return closeIfComplete(stored, () => this.jobBatch(queue, name, options), close);
   }
 
@@ -302,14 +304,14 @@ export class Management {
   async closeJobBatch(
     queue: string,
     name: Key,
-    { finalJob, allowEmpty, ...options }: model.CloseJobBatchOptions = {},
+    { finalJob, allowEmpty, duplicates, ...options }: model.CloseJobBatchOptions = {},
   ): Promise<model.JobBatch> {
     const path = this.#batchPath(queue, name, options, "/close");
-    const body = toClosingRequest(finalJob, allowEmpty);
+    const body = { ...toClosingRequest(finalJob, allowEmpty), duplicates };
     return toJobBatch(await this.#http.request("POST", path, options.signal, body));
   }
 
-  /** Removes a batch's waiting and running jobs. The broker stores no final job. */
+  /** Removes a batch's waiting and running jobs, and its final job. */
   async cancelJobBatch(
     queue: string,
     name: Key,

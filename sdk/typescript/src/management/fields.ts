@@ -98,8 +98,10 @@ export function toSchedule({ message, ...fields }: ScheduleResponse): Schedule {
 }
 
 export function toClosingRequest(job: FinalJob | undefined, allowEmpty?: boolean): object {
+  const encode = ({ always, ...fields }: FinalJob) =>
+    given({ ...withEncodedPayload(fields), onlyIfCompleted: !always || undefined });
   // biome-ignore lint/suspicious/noThenProperty: The API names the field, and it is no function.
-  return given({ allowEmpty, then: job && given(withEncodedPayload(job)) });
+  return given({ allowEmpty, then: job && encode(job) });
 }
 
 export function toJobBatch(response: object): JobBatch {

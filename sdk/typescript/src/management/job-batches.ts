@@ -32,12 +32,20 @@ export function toJobs(messages: MessageInput[], target: Target): MessageInput[]
   });
 }
 
-/** Returns the number of jobs that are not duplicates, or throws the first error. */
-export function countStored(results: PromiseSettledResult<Sent>[]): number {
-  return results.filter((result) => {
-    if (result.status === "fulfilled") return !result.value.duplicate;
+/**
+ * Returns the number of jobs that are not duplicates, and the duplicates whose originals the broker
+ * must check. It throws the first error. `keys` has each job's idempotency key.
+ */
+export function tally(results: PromiseSettledResult<Sent>[], keys: (Key | undefined)[]) {
+  const sent = results.map((result) => {
+    if (result.status === "fulfilled") return result.value;
     throw withContext(result.reason, "this call has not closed the batch");
-  }).length;
+  });
+  const own = new Set(sent.filter((it) => !it.duplicate).map((it) => it.id));
+  const others = sent.flatMap(({ id }, index): [string, string][] =>
+    own.has(id) ? [] : [[id, toKey<never>("idempotencyKey", keys[index] ?? "")]],
+  );
+  return { stored: own.size, duplicates: others.length ? Object.fromEntries(others) : undefined };
 }
 
 /** Closes a batch, unless it lacks some of the `stored` jobs. */

@@ -334,19 +334,23 @@ export interface SendJobBatchOptions extends JobBatchOptions {
 export interface CloseJobBatchOptions extends SendJobBatchOptions {
   /** Lets an unknown batch finish at once, without jobs. */
   allowEmpty?: boolean;
+  /** @internal */
+  duplicates?: Record<string, string>;
 }
 
-/** The job that the broker stores when a batch finishes. It has the batch's fairness key. */
+/** The job that the broker stores once all jobs have completed. It has the batch's tenant. */
 export interface FinalJob extends Pick<ScheduledMessageInput, "payload" | "json" | "contentType"> {
   queue: string;
   headers?: Record<string, string>;
+  /** Stores the job even if others have failed or were removed. */
+  always?: boolean;
 }
 
 /** The progress of a batch. */
 export interface JobBatch {
   name: string;
   fairnessKey: string;
-  state: "open" | "closed" | "finished" | "cancelled";
+  state: "open" | "closed" | "finished" | "failed" | "cancelled";
   /** The sum of the other four counts. */
   total: number;
   pending: number;

@@ -33,8 +33,8 @@ export class TestJobs extends Jobs {
    * Runs each waiting job once, and then the jobs that those send, through the middleware. If a
    * handler throws, its job fails and `drain` throws that error. The next call runs the job's
    * handler on `NAME.dlq`, if it has one, and the postponed jobs. Without `handlers`, the call uses
-   * those that were passed to `start`. It throws once it has run 10,000 jobs that were sent during
-   * it.
+   * those that were passed to `start`. A final job waits for its batch. The call throws once it has
+   * run 10,000 jobs that were sent during it.
    */
   async drain(handlers?: readonly JobHandler[]): Promise<void> {
     const dispatchers = handlers ? this.dispatchers(handlers) : [...this.#memory.dispatchers];
@@ -51,6 +51,7 @@ export class TestJobs extends Jobs {
     for (const [index, job] of this.sent.entries()) {
       await runDeadLetter(job);
       if (job.state !== "waiting") continue;
+      if (this.#memory.batchesByFinalJob.get(job)?.releaseFinalJob() === false) continue;
       const dispatcher = dispatcherOf(job);
       if (!dispatcher) {
         throw new TandaError(`the job "${job.name}" has no handler; pass one to drain`);

@@ -4,14 +4,15 @@ import { JOB_HEADER } from "../fila/message.js";
 import type { Sent } from "../fila/model.js";
 import type { Runnable } from "../fila/run.js";
 import type { Backend, ExistingSchedule } from "../jobs/backend.js";
-import type { Batch } from "../jobs/batch.js";
+import type { Batch, BatchId } from "../jobs/batch.js";
 import type { Dispatcher } from "../jobs/dispatcher.js";
 import { parseExact } from "../jobs/integers.js";
 import type { JobMessage, JobStatus, QueueLimits } from "../jobs/model.js";
 import { APPLICATION_HEADER, type Change, conflictOf } from "../jobs/schedules.js";
 import { Management } from "../management/client.js";
 import { ManagementError } from "../management/errors.js";
-import type { ScheduleSpec } from "../management/model.js";
+import type { JobBatch, ScheduleSpec } from "../management/model.js";
+import { MemoryBatch } from "./batch.js";
 
 /** A job that `TestJobs` has recorded. */
 export interface SentJob extends JobStatus {
@@ -31,6 +32,8 @@ export class Memory implements Backend {
   /** For each failed job, its copy that a handler of `NAME.dlq` gets. */
   readonly deadLetters = new Map<SentJob, SentJob>();
   readonly dispatchers = new Set<Dispatcher>();
+  readonly batchesByFinalJob = new Map<SentJob, MemoryBatch>();
+  readonly #batches = new Map<string, MemoryBatch>();
   /** The jobs whose idempotency keys are free again. */
   readonly #forgotten = new WeakSet<SentJob>();
 
@@ -67,9 +70,40 @@ export class Memory implements Backend {
   }
 
   async sendBatch(batch: Batch): Promise<void> {
-    for (const message of batch.messages) await batch.send(message);
-    const { final } = batch;
-    if (final) await this.send(final);
+    const sent: Sent[] = [];
+    for (const [index, it] of batch.messages.entries()) sent.push(await batch.send(it, index));
+    const jobsOf = (duplicate: boolean) => {
+      const ids = new Set(sent.filter((it) => it.duplicate === duplicate).map((it) => it.id));
+      return this.sent.filter((it) => ids.has(it.id));
+    };
+    const added = jobsOf(false);
+    const state = (await this.batchCounts(batch))?.state;
+    if (added.length > 0 && (state === "finished" || state === "failed")) {
+      this.#batches.delete(keyOf(batch));
+    }
+    const known = this.#batch(batch);
+    for (const job of added) known.jobs.push(job);
+    const lost = jobsOf(true).find((it) => it.state !== "completed" && !known.jobs.includes(it));
+    if (lost) {
+      const problem = `a job of the batch "${batch.name}" is a duplicate of the job ${lost.id}`;
+      const cause = "which has not completed and is not in this batch";
+      throw new ManagementError(409, "batch_duplicate", `${problem}, ${cause}`);
+    }
+    const { final, always } = batch;
+    if (known.isCancelled) known.cancel();
+    else if (final && !known.final) {
+      const { id } = await this.send(final);
+      Object.assign(known, { final: this.sent.findLast((it) => it.id === id), always });
+      if (known.final) this.batchesByFinalJob.set(known.final, known);
+    }
+  }
+
+  async batchCounts(id: BatchId): Promise<JobBatch | undefined> {
+    return this.#batches.get(keyOf(id))?.counts();
+  }
+
+  async cancelBatch(id: BatchId): Promise<boolean> {
+    return this.#batch(id).cancel();
   }
 
   async schedule(change: Change): Promise<void> {
@@ -126,6 +160,12 @@ export class Memory implements Backend {
 
   async close(): Promise<void> {}
 
+  #batch(id: BatchId): MemoryBatch {
+    const batch = this.#batches.get(keyOf(id)) ?? new MemoryBatch(id);
+    this.#batches.set(keyOf(id), batch);
+    return batch;
+  }
+
   #find({ queue, idempotencyKey }: Partial<JobMessage>): SentJob | undefined {
     return this.sent.find(
       (job) =>
@@ -144,6 +184,8 @@ export class Memory implements Backend {
     }
   }
 }
+
+const keyOf = ({ queue, tenant, name }: BatchId) => JSON.stringify([queue, tenant, name]);
 
 async function needsBroker(): Promise<never> {
   throw new TandaError("TestJobs has no lower-level clients; test this code with a broker");

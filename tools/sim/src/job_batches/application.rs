@@ -2,7 +2,7 @@
 
 use tanda_model::admin::admin_call::{DeleteQueue, PurgeQueue};
 use tanda_model::manage::browse::{Filter, MessageState, OpenRedrive, Peeked, RedriveStep};
-use tanda_model::manage::job_batches::BlockJobBatch;
+use tanda_model::manage::job_batches::{BlockJobBatch, CloseJobBatchStrictly, JobBatchState};
 use tanda_model::settings::{Changes, Setting, SettingValue};
 use tanda_model::{
     AdminCall, Event, GetSpec, PublishItem, PublishResult, QueueEvent, QueueRequest, Reclassify,
@@ -93,13 +93,13 @@ impl<'a> Application<'a> {
         }
     }
 
-    /// Every batch must end.
+    /// Every batch must end or fail.
     pub(super) fn finish(&mut self) -> Check {
         for index in (0..self.model.unfinished().count()).rev() {
             self.close(index)?;
         }
         for _ in 0..self.last_tag + 100 {
-            if self.model.unfinished().next().is_none() {
+            if (self.model.unfinished()).all(|it| it.state == JobBatchState::Failed) {
                 return self.delete_source();
             }
             self.work()?;
@@ -199,29 +199,31 @@ impl<'a> Application<'a> {
             return self.publish();
         };
         let has_jobs = batch.pending().next().is_some();
+        let is_strict = batch.sometimes_be_strict();
         let requests = batch.close_with(self.canary, has_jobs);
         // A canary's copy of the final job could not enter a full queue.
         let count = if self.model.is_target_full { 1 } else { 2 };
-        for request in requests.into_iter().take(count) {
-            self.call(request)?;
+        for close in requests.into_iter().take(count) {
+            match is_strict && self.canary != Canary::LenientCloses {
+                true => self.call(CloseJobBatchStrictly { close })?,
+                false => self.call(close)?,
+            }
         }
         self.check(None)
     }
 
     fn cancel(&mut self, index: usize) -> Check {
         let mut blocks = false;
-        let request = self.model.cancel_final_jobs().or_else(|| {
+        let request = self.model.cancellation_of_final_job().or_else(|| {
             let batch = self.model.unfinished().nth(index)?;
             let request = batch.cancel();
             blocks = batch.sometimes_block();
             Some(request)
         });
+        if let Some(it) = &request {
+            self.model.cancel_namesakes(&it.batch);
+        }
         match request.filter(|_| self.canary != Canary::ForgottenCancellations) {
-            // A repeat would drop the final job of an older batch, which must outlast this call.
-            Some(it) if self.model.has_waiting_final_job(&it.batch) => match blocks {
-                true => _ = self.client.call(BlockJobBatch { batch: it.batch })?,
-                false => _ = self.client.call(it)?,
-            },
             Some(it) if blocks => self.call(BlockJobBatch { batch: it.batch })?,
             Some(it) => self.call(it)?,
             None => {}

@@ -58,6 +58,8 @@ pub(crate) struct Batch {
     was_stopped: bool,
     /// The jobs that came after a block. Their keys are freed, so a repeated publish counts again.
     later_jobs: u64,
+    /// The final job needs all jobs to complete.
+    is_strict: bool,
 }
 
 /// The possible fates of a job that is in no queue any more, by its tag and whether it was pending.
@@ -69,7 +71,7 @@ impl Model {
         let id = requests::batch_ref(SOURCE, tenant, name);
         let fates = BTreeSet::from([Fate::Pending]);
         if let Some(newest) = self.batches.iter_mut().rfind(|it| it.id == id) {
-            if !newest.state.has_ended() {
+            if matches!(newest.state, State::Open | State::Closed) {
                 newest.jobs.insert(tag, fates);
                 return;
             }
@@ -91,33 +93,33 @@ impl Model {
             has_stored_final_job: false,
             was_stopped: false,
             later_jobs: 0,
+            is_strict: false,
         });
     }
 
     pub(crate) fn unfinished(&mut self) -> impl Iterator<Item = &mut Batch> {
-        self.batches.iter_mut().filter(|it| !it.state.has_ended())
+        let all = self.batches.iter_mut();
+        all.filter(|it| !it.state.has_ended() && !it.is_unlisted)
     }
 
-    /// Drops the waiting final jobs of one name. The caller must send the request.
-    pub(super) fn cancel_final_jobs(&mut self) -> Option<CancelJobBatch> {
+    /// A request that would drop a waiting final job.
+    pub(super) fn cancellation_of_final_job(&self) -> Option<CancelJobBatch> {
         let id = self
             .batches
             .iter()
             .find(|it| it.has_waiting_final_job() && !it.is_unlisted)?
             .id
             .clone();
-        for batch in self
-            .batches
-            .iter_mut()
-            .filter(|it| it.has_waiting_final_job() && it.id == id)
-        {
-            batch.state = State::Cancelled;
-        }
         Some(CancelJobBatch { batch: id })
     }
 
-    pub(super) fn has_waiting_final_job(&self, id: &JobBatchRef) -> bool {
-        (self.batches.iter()).any(|it| it.has_waiting_final_job() && it.id == *id)
+    /// A cancellation also ends the older batches of its name, and drops waiting final jobs.
+    pub(super) fn cancel_namesakes(&mut self, id: &JobBatchRef) {
+        for batch in self.batches.iter_mut().filter(|it| it.id == *id) {
+            if batch.has_waiting_final_job() || !batch.state.has_ended() {
+                batch.state = State::Cancelled;
+            }
+        }
     }
 
     /// When the first final job of a batch's name was stored.
@@ -128,7 +130,12 @@ impl Model {
 
     /// Only the final jobs remain.
     pub(super) fn on_queue_deleted(&mut self) {
-        self.batches.iter_mut().for_each(|it| it.is_unlisted = true);
+        for batch in &mut self.batches {
+            batch.is_unlisted = true;
+            if !batch.state.has_ended() {
+                batch.state = State::Cancelled;
+            }
+        }
     }
 
     /// Returns the next state, so that a failed check can be repeated.
@@ -141,6 +148,8 @@ impl Model {
         for batch in &mut next.batches {
             if !batch.is_unlisted {
                 batch.check_report(seen, departure)?;
+            } else if !batch.state.has_ended() {
+                batch.follow_redrives(seen, departure);
             }
             batch.check_final_job(seen, self.is_target_full)?;
         }
@@ -178,6 +187,12 @@ impl Batch {
             }
             _ => vec![request],
         }
+    }
+
+    /// Call before [`Self::close`]. If this returns true, the close must be strict.
+    pub(super) const fn sometimes_be_strict(&mut self) -> bool {
+        self.is_strict = self.number % 3 == 1;
+        self.is_strict
     }
 
     /// The caller must send the request.
@@ -223,8 +238,8 @@ impl Batch {
         if self.result.is_none() {
             self.locate_jobs(seen, departure, report.state);
         }
-        if self.state == State::Closed && report.jobs.pending == 0 {
-            self.state = State::Finished;
+        if matches!(self.state, State::Closed | State::Failed) {
+            self.state = self.state_with(report.jobs);
         }
         let detail = || format!("{report:?} does not match {self:?}");
         ensure(self.allows(report.jobs), EXACT, detail)?;
@@ -244,6 +259,31 @@ impl Batch {
             self.result = Some(report.jobs);
         }
         Ok(())
+    }
+
+    const fn state_with(&self, jobs: JobCounts) -> State {
+        match jobs.pending {
+            0 if self.is_strict && jobs.completed < jobs.total() => State::Failed,
+            0 => State::Finished,
+            _ => State::Closed,
+        }
+    }
+
+    /// A failed batch with a successor has no report, but can still finish.
+    fn follow_redrives(&mut self, seen: &Observation, departure: Departure<'_>) {
+        self.locate_jobs(seen, departure, self.state);
+        if self
+            .jobs
+            .values()
+            .flatten()
+            .all(|it| *it == Fate::Completed)
+        {
+            self.state = State::Finished;
+            self.result = Some(JobCounts {
+                completed: self.jobs.len() as u64,
+                ..JobCounts::default()
+            });
+        }
     }
 
     fn locate_jobs(&mut self, seen: &Observation, departure: Departure<'_>, reported: State) {
@@ -307,7 +347,7 @@ impl Batch {
         let JobBatchRef {
             fairness_key, name, ..
         } = &self.id;
-        let expected = format!("{fairness_key} {name} {completed} {failed} {removed}");
+        let expected = format!("{fairness_key} {name} {completed} {failed} {removed} {SOURCE}");
         ensure(
             found == [expected] || may_wait && !self.has_stored_final_job,
             ONCE,

@@ -18,6 +18,7 @@ fn the_canaries_are_found() {
         (Canary::EarlyFinalJobs, 3, "only a finished batch"),
         (Canary::ForgottenCancellations, 3, "keeps no job"),
         (Canary::ForgottenCloses, 0, "finishes with its last job"),
+        (Canary::LenientCloses, 0, "finishes with its last job"),
         (Canary::LostFinalJobs, 0, "is stored once"),
         (Canary::RepeatedFinalJobs, 0, "is stored once"),
     ] {

@@ -18,7 +18,12 @@ const OUTCOMES = [
   ["removed", "amber"],
 ] as const;
 
-const isUnfinished = ({ state }: Batch) => state === "open" || state === "closed";
+const isUnfinished = ({ state }: Batch) => ["open", "closed", "failed"].includes(state);
+const TONES: Record<string, "info" | "warning"> = {
+  open: "info",
+  closed: "info",
+  failed: "warning",
+};
 
 export function BatchTable(props: {
   queue: QueueId;
@@ -50,8 +55,7 @@ function Name({ queue, batch }: Props) {
   const job = batch.final_job;
   return (
     <>
-      <span class="name">{batch.name}</span>{" "}
-      <Badge tone={isUnfinished(batch) ? "info" : undefined}>{batch.state}</Badge>{" "}
+      <span class="name">{batch.name}</span> <Badge tone={TONES[batch.state]}>{batch.state}</Badge>{" "}
       {batch.blocked && <Badge tone="warning">blocks later jobs</Badge>}
       {job && (
         <div class="muted small">

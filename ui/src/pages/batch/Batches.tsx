@@ -9,7 +9,7 @@ import type { QueueId } from "../queue/Queue";
 import { BatchTable } from "./BatchTable";
 
 const PAGE = 25;
-const STATES = ["open", "closed", "finished", "cancelled"];
+const STATES = ["open", "closed", "finished", "failed", "cancelled"];
 
 export function Batches({ queue, mayCancel }: { queue: QueueId; mayCancel: boolean }) {
   const { fairness_key = "", state = "", batch = "" } = useFilters();

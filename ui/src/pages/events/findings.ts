@@ -1,6 +1,7 @@
 /** What the code of a finding means, as a clause. */
 const CLAUSES: Record<string, string> = {
   backoff: "failed jobs wait for their retries",
+  batch_failed: "a batch has failed",
   batch_idle: "an open batch is idle",
   consumer_not_acking: "a worker holds jobs without finishing them",
   cooling_down: "a tenant is cooling down",

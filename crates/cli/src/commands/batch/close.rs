@@ -5,7 +5,7 @@ use std::{fs, path::PathBuf};
 use clap::{Args, builder::NonEmptyStringValueParser};
 use serde_json::json;
 use tanda_api::{
-    job_batch::{CloseJobBatch, FinalJobSpec, JobBatchChange},
+    job_batch::{CloseJobBatch, FinalJobSpec, JobBatchChange, JobBatchState},
     message::Encoding,
 };
 
@@ -21,8 +21,7 @@ use crate::{
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Close a batch only after the broker has confirmed all its jobs. A repeated close changes nothing,
-even if it names another final job.
+Close a batch only after the broker has confirmed all its jobs. A repeated close changes nothing.
 
 Example: tanda batch close pages doc-7 --tenant acme --then assemble '{\"doc\": 7}'")]
 pub(crate) struct CloseArgs {
@@ -31,7 +30,7 @@ pub(crate) struct CloseArgs {
     /// The final job's payload [default: empty]
     #[arg(value_name = "JOB", requires = "then")]
     payload: Option<String>,
-    /// Store a final job in this queue when the batch finishes
+    /// Store a final job in this queue once all jobs have completed
     #[arg(long, value_name = "QUEUE", value_parser = NonEmptyStringValueParser::new())]
     then: Option<String>,
     /// Use the contents of a file as the payload
@@ -48,6 +47,9 @@ pub(crate) struct CloseArgs {
     /// The payload's MIME type, such as application/json
     #[arg(long, value_name = "TYPE", requires = "then")]
     content_type: Option<String>,
+    /// Store the final job even if jobs have failed or were removed
+    #[arg(long, requires = "then")]
+    always: bool,
     /// If the batch is unknown, create it without jobs, so that it finishes at once
     #[arg(long)]
     allow_empty: bool,
@@ -71,13 +73,17 @@ pub(super) async fn run(
             payload_encoding: Some(Encoding::Base64),
             headers: args.header.iter().cloned().collect(),
             content_type: args.content_type.clone(),
+            only_if_completed: !args.always,
         }),
         allow_empty: args.allow_empty,
+        ..CloseJobBatch::default()
     };
     let Subject { queue, name, .. } = &args.subject;
     let response = batches.close(name, &json!(body)).await?;
     let JobBatchChange { batch, changed } = decode(&response)?;
-    let sentence = if changed {
+    let sentence = if changed && batch.state == JobBatchState::Failed {
+        format!("closed batch {name} of {queue}, which has failed because a job has not completed")
+    } else if changed {
         let jobs = counted(batch.pending, "pending job");
         format!("closed batch {name} of {queue}, with {jobs}")
     } else {

@@ -22,7 +22,7 @@ pub(crate) enum BatchCommand {
     Close(Box<close::CloseArgs>),
     /// Show a batch's state and progress.
     Show(Subject),
-    /// Remove a batch's waiting and running jobs; no final job follows.
+    /// Remove a batch's waiting and running jobs, and its final job.
     Cancel(CancelArgs),
     /// List a queue's batches.
     List(ListArgs),
@@ -46,7 +46,8 @@ pub(crate) struct Subject {
 pub(crate) struct CancelArgs {
     #[command(flatten)]
     subject: Subject,
-    /// Also remove later jobs of this name, until the queue forgets the batch
+    /// Also remove later jobs of this name, until the queue forgets the batch; the batch need not
+    /// exist yet
     #[arg(long)]
     block: bool,
     /// Count the pending jobs, and cancel nothing
@@ -65,7 +66,7 @@ pub(crate) struct ListArgs {
     #[arg(long = "tenant", value_name = "TENANT")]
     fairness_key: Option<String>,
     /// Only the batches in this state
-    #[arg(long, value_parser = ["open", "closed", "finished", "cancelled"])]
+    #[arg(long, value_parser = ["open", "closed", "finished", "failed", "cancelled"])]
     state: Option<String>,
     #[command(flatten)]
     selection: Selection,
@@ -115,7 +116,10 @@ async fn show(batches: &JobBatches<'_>, name: &str, is_json: bool) -> Result<(),
 
 async fn cancel(batches: &JobBatches<'_>, args: &CancelArgs, is_json: bool) -> Result<(), Failure> {
     let Subject { queue, name, .. } = &args.subject;
-    let batch: JobBatch = decode(&batches.show(name).await?)?;
+    let batch: JobBatch = match batches.show(name).await {
+        Err(Failure::NotFound(_)) if args.block && !args.dry_run => JobBatch::default(),
+        response => decode(&response?)?,
+    };
     let action = format!("cancel batch {name:?} of {queue:?}");
     let jobs = counted(batch.pending, "pending job");
     let has_ended = matches!(
@@ -145,8 +149,7 @@ async fn cancel(batches: &JobBatches<'_>, args: &CancelArgs, is_json: bool) -> R
     };
     let Some(change) = change else {
         return Err(Failure::Refused(format!(
-            "cannot {action}: it has already finished; to stop its final job, use `tanda message \
-             cancel`"
+            "cannot {action}: it has already finished, and no final job waits or runs"
         )));
     };
     let sentence = if !change.changed {
@@ -154,7 +157,7 @@ async fn cancel(batches: &JobBatches<'_>, args: &CancelArgs, is_json: bool) -> R
     } else if args.block {
         format!("cancelled batch {name} of {queue}, and blocked later jobs of that name")
     } else if has_ended {
-        format!("dropped the waiting final job of batch {name} of {queue}")
+        format!("dropped the final job of batch {name} of {queue}")
     } else {
         format!("cancelled batch {name} of {queue}")
     };

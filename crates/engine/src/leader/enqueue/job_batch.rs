@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use tanda_model::manage::job_batches::{JobBatchState, KEY_JOB_BATCHES_MAX, parse_name};
+use tanda_model::manage::job_batches::{KEY_JOB_BATCHES_MAX, parse_name};
 use tanda_model::{Content, Limit, PublishError};
 
 use crate::leader::queue::Queue;
@@ -59,9 +59,7 @@ impl<'a> NamedJobBatch<'a> {
         };
         let key = new.fairness_key_in(queue);
         match queue.job_batches().find(&key, name) {
-            Some((number, it)) if !it.state.has_ended() || it.state == JobBatchState::Blocked => {
-                Some(Joining::Existing(number))
-            }
+            Some((number, it)) if it.takes_jobs() => Some(Joining::Existing(number)),
             _ if new.origin.is_letter() && queue.job_batches().is_full(&key) => None,
             _ => Some(Joining::New(name)),
         }

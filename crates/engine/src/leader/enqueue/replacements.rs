@@ -14,6 +14,7 @@ use crate::leader::queue::lanes::extract::{Extracted, Extractor};
 use crate::leader::queue::ordering::debounce::{Debounced, is_replaceable};
 use crate::leader::store::QueueStore;
 use crate::leader::store::dedup_keys::{DedupKeys, KeyFate};
+use crate::leader::store::job_batches::JobBatchLog;
 use crate::leader::store::recorder::Recorder;
 use crate::state::queue::entries::{Location, Slot};
 
@@ -85,7 +86,10 @@ impl Replacements {
                 DedupKeys(store).cancel_messages(cx, index, &cancelled, KeyFate::Forget);
             }
             Recorder::new(store, index).record(&slots, EventKind::Replaced);
+            let queue = store.queue(index);
+            let batches = Vec::from_iter(slots.iter().filter_map(|it| queue.job_batch_of(*it)));
             DedupKeys(store).remove_messages(cx, index, &slots, (DepartureReason::Replaced, fate));
+            JobBatchLog::new(store, index).count_replaced(cx, &batches);
             // A successor must not overtake a message that a crash would restore.
             let queue = store.queue_mut(index);
             queue.stored_lsn = queue.last_lsn;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use tanda_model::manage::job_batches::{
-    FinalJobReport, FinalJobState, IDLE_MS, JobBatchName, JobBatchPage, JobBatchReport,
-    JobBatchSummary, ListJobBatches, PAGE_JOB_BATCHES_MAX,
+    FailedJobBatches, FinalJobReport, FinalJobState, IDLE_MS, JobBatchName, JobBatchPage,
+    JobBatchReport, JobBatchSummary, ListJobBatches, PAGE_JOB_BATCHES_MAX,
 };
 use tanda_model::{Millis, VhostId};
 
@@ -133,6 +133,16 @@ impl JobBatchReports<'_> {
             idle: idle.count() as u64,
             blocked: blocked.and_then(|it| self.one(it)),
         }
+    }
+
+    pub(crate) fn failed(&self) -> Option<FailedJobBatches> {
+        let all = || self.queue.job_batches().with_task(Task::ForgetFailed);
+        Some(FailedJobBatches {
+            latest: self.one(all().next_back()?.1)?,
+            count: all().take(PAGE_JOB_BATCHES_MAX as usize).count() as u64,
+            vhost: self.queue.identity().vhost,
+            queue: self.queue.identity().name.clone(),
+        })
     }
 
     /// The summary, if a batch is idle or a final job is blocked.

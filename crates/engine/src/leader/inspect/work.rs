@@ -106,6 +106,11 @@ impl<'a> WorkQueries<'a> {
                     JobBatchReports::new(queue, now).problems()
                 }))
             }
+            Request::SampleFailedJobBatches(it) => {
+                Reply::SampleFailedJobBatches(self.faults(it.from, |queue, now| {
+                    JobBatchReports::new(queue, now).failed()
+                }))
+            }
             Request::ShowTimes(it) => {
                 let index = self.core.find_in(it.vhost, &it.name).ok_or(QueueNotFound);
                 let core = self.core;

@@ -8,7 +8,7 @@ use tanda_model::manage::job_batches::{
     BlockJobBatch, CancelJobBatch, CloseJobBatch, JobBatchError, JobBatchRef, JobBatchReport,
     JobBatchState, JobBatchUpdate, NAME_BYTES_MAX, Reply, Request, parse_name,
 };
-use tanda_model::{ReplyTo, VhostId};
+use tanda_model::{Feature, ReplyTo, VhostId};
 
 use super::storable;
 use crate::leader::agenda::job_batches::Cancellation;
@@ -18,11 +18,11 @@ use crate::leader::inspect::operations::cancel_job_batch::Cancelling;
 use crate::leader::inspect::operations::{Operation, Work};
 use crate::leader::store::QueueStore;
 use crate::leader::store::job_batches::{JobBatchLog, ended_max, ended_max_for_small_keys};
-use crate::record::job_batch::{JobBatch, JobBatchNumber};
+use crate::record::job_batch::{Fate, JobBatch, JobBatchNumber};
 
 /// The cancellations of one queue that may wait for the outcome of its final jobs.
 const HELD_MAX: usize = 256;
-/// The final jobs that one cancellation drops.
+/// The batches of one name that a cancellation ends.
 const NAMESAKES_MAX: usize = 1024;
 /// A restriction may be another tenant's fault, so it spares one with fewer final jobs than this.
 const SPARED_FINAL_JOBS: u64 = 16;
@@ -52,8 +52,17 @@ impl JobBatchAdmin<'_> {
                 (index.ok()).and_then(|index| storable::check(self.store, index, &it)),
             ),
             Request::CloseJobBatch(it) => {
-                Reply::CloseJobBatch(index.and_then(|index| self.close(cx, index, it)))
+                Reply::CloseJobBatch(index.and_then(|index| self.close(cx, index, it, false)))
             }
+            Request::CloseJobBatchStrictly(it) => Reply::CloseJobBatchStrictly(
+                index.and_then(|index| self.close(cx, index, it.close, true)),
+            ),
+            Request::DropStoredFinalJob(it) => Reply::DropStoredFinalJob(
+                index.and_then(|index| self.drop_stored_final_job(cx, index, &it.batch)),
+            ),
+            Request::ShowFailedJobBatches(_) => Reply::ShowFailedJobBatches(
+                (index.ok()).and_then(|index| self.reports(cx, index).failed()),
+            ),
             Request::ShowJobBatch(it) => Reply::ShowJobBatch(
                 index.and_then(|index| self.report(cx, index, self.find(index, &it.batch)?.0)),
             ),
@@ -79,14 +88,18 @@ impl JobBatchAdmin<'_> {
         cx: &mut Cx<'_>,
         index: QueueIndex,
         request: CloseJobBatch,
+        is_strict: bool,
     ) -> Result<JobBatchUpdate, JobBatchError> {
+        if is_strict && !self.store.config().supports(Feature::FailedJobBatches) {
+            return Err(JobBatchError::NeedsFinalize);
+        }
         if let Some(job) = &request.then {
             job.check().map_err(JobBatchError::Invalid)?;
         }
         let (number, mut batch) = match self.find(index, &request.batch) {
             Ok((number, batch)) => (number, batch.clone()),
             Err(JobBatchError::NotFound) if request.allow_empty => {
-                self.empty_batch(cx, index, &request)?
+                self.empty_batch(cx, index, &request.batch, request.then.is_some())?
             }
             Err(error) => return Err(error),
         };
@@ -94,13 +107,13 @@ impl JobBatchAdmin<'_> {
         let is_changed = match batch.state {
             JobBatchState::Open => true,
             JobBatchState::Closed if batch.then.is_none() => is_new_job,
-            JobBatchState::Closed | JobBatchState::Finished if is_new_job => {
-                return Err(JobBatchError::OtherFinalJob);
+            JobBatchState::Cancelled | JobBatchState::Blocked => false,
+            JobBatchState::Closed | JobBatchState::Finished | JobBatchState::Failed => {
+                if is_new_job {
+                    return Err(JobBatchError::OtherFinalJob);
+                }
+                false
             }
-            JobBatchState::Closed
-            | JobBatchState::Finished
-            | JobBatchState::Cancelled
-            | JobBatchState::Blocked => false,
         };
         if is_changed {
             if let Some(mut job) = request.then {
@@ -109,11 +122,9 @@ impl JobBatchAdmin<'_> {
                 job.payload = job.payload.to_vec().into();
                 job.content_type.take_if(|it| it.is_empty());
                 batch.then = Some(Arc::from(job));
+                batch.is_strict = is_strict;
             }
-            batch.state = match batch.jobs.pending {
-                0 => JobBatchState::Finished,
-                _ => JobBatchState::Closed,
-            };
+            batch.state = batch.state_by_counts();
             batch.active_at = batch.active_at.max(cx.now);
             JobBatchLog::new(self.store, index).set(cx, number, batch);
         }
@@ -125,9 +136,9 @@ impl JobBatchAdmin<'_> {
         &self,
         cx: &Cx<'_>,
         index: QueueIndex,
-        request: &CloseJobBatch,
+        it: &JobBatchRef,
+        has_final_job: bool,
     ) -> Result<(JobBatchNumber, JobBatch), JobBatchError> {
-        let it = &request.batch;
         let queue = self.store.queue(index);
         if queue.job_batches().is_full(&it.fairness_key) {
             return Err(JobBatchError::TooMany);
@@ -137,7 +148,7 @@ impl JobBatchAdmin<'_> {
             ended_max(self.store),
             ended_max_for_small_keys(self.store),
         );
-        if request.then.is_some() && !has_room {
+        if has_final_job && !has_room {
             return Err(JobBatchError::NoRoom(format!(
                 "the queue remembers {} batches without jobs, and has no room for another of this \
                  fairness key; try again later, or lower batch-retention",
@@ -186,27 +197,31 @@ impl JobBatchAdmin<'_> {
     ) -> Result<Option<JobBatchUpdate>, JobBatchError> {
         let Cancellation { to, blocks, .. } = request;
         let index = self.find_queue(request.batch.vhost, &request.batch.queue)?;
-        let (number, batch) = self.find(index, &request.batch)?;
+        let (number, batch) = match self.find(index, &request.batch) {
+            Err(JobBatchError::NotFound) if blocks => {
+                return self.block_unknown(cx, index, &request.batch).map(Some);
+            }
+            found => found?,
+        };
         let table = self.store.queue(index).job_batches();
-        let mut cancelled = vec![number];
-        if batch.state.has_ended() {
-            cancelled = table.waiting_namesakes(batch).take(NAMESAKES_MAX).collect();
-            // Only the newest batch of a name can block it.
-            let has_effect = if blocks {
-                cancelled.contains(&number)
-            } else {
-                !cancelled.is_empty()
-            };
-            if !has_effect && batch.state == JobBatchState::Finished {
-                return Err(JobBatchError::Finished);
-            }
-            let is_in_doubt = |it: &JobBatchNumber| !table.retry(*it).is_refused;
-            if self.store.config().has_groups && cancelled.iter().any(is_in_doubt) {
-                return self.hold(index, request).map(|()| None);
-            }
-            if blocks && batch.state == JobBatchState::Cancelled {
-                cancelled.insert(0, number);
-            }
+        let mut cancelled = Vec::from_iter(table.cancellable_namesakes(batch).take(NAMESAKES_MAX));
+        // Only the newest batch of a name can block it.
+        let has_effect = match blocks {
+            true => cancelled.contains(&number),
+            false => !cancelled.is_empty(),
+        };
+        if !has_effect && batch.state == JobBatchState::Finished {
+            return Err(JobBatchError::Finished);
+        }
+        let is_in_doubt = |it: &JobBatchNumber| {
+            table.get(*it).is_some_and(|it| it.waiting_job().is_some())
+                && !table.retry(*it).is_refused
+        };
+        if self.store.config().has_groups && cancelled.iter().any(is_in_doubt) {
+            return self.hold(index, request).map(|()| None);
+        }
+        if blocks && batch.state == JobBatchState::Cancelled {
+            cancelled.insert(0, number);
         }
         let is_changed = !cancelled.is_empty();
         let number = cancelled.first().copied().unwrap_or(number);
@@ -224,6 +239,34 @@ impl JobBatchAdmin<'_> {
         );
         self.operations.push_back(Operation::of(queue, to, work));
         Ok(None)
+    }
+
+    fn block_unknown(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        it: &JobBatchRef,
+    ) -> Result<JobBatchUpdate, JobBatchError> {
+        let (number, mut batch) = self.empty_batch(cx, index, it, false)?;
+        batch.state = JobBatchState::Blocked;
+        JobBatchLog::new(self.store, index).set(cx, number, batch);
+        Ok(JobBatchUpdate {
+            is_changed: true,
+            batch: self.report(cx, index, number)?,
+        })
+    }
+
+    fn drop_stored_final_job(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        it: &JobBatchRef,
+    ) -> Result<(), JobBatchError> {
+        let (number, batch) = self.find(index, it)?;
+        if batch.fate == Some(Fate::Stored) {
+            JobBatchLog::new(self.store, index).cancel(cx, number, false);
+        }
+        Ok(())
     }
 
     /// A final job that another group may have stored cannot be reported as dropped.

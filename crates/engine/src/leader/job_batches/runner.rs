@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use tanda_model::cluster::call::ReturnKind;
 use tanda_model::ids::QueueIndex;
-use tanda_model::manage::job_batches::{FinalJob, JobBatchError, JobBatchState};
+use tanda_model::manage::job_batches::{FinalJob, JobBatchError};
 use tanda_model::{Millis, QueueId};
 
 use super::admin::JobBatchAdmin;
@@ -142,8 +142,7 @@ impl JobBatchRunner<'_> {
         if bytes.is_some_and(|it| !cx.journal.has_room_for(it)) {
             return self.postpone(index, number, cx.now.after_ms(RETRY_MS));
         }
-        JobBatchLog::new(self.core, index)
-            .update(cx, number, |it| it.state = JobBatchState::Finished);
+        JobBatchLog::new(self.core, index).update(cx, number, |it| it.state = it.state_by_counts());
     }
 
     /// Removes the jobs that requests or an earlier leader have left, in one pass for all batches.

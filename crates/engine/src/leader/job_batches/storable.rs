@@ -15,7 +15,11 @@ pub(super) fn check(store: &QueueStore, index: QueueIndex, it: &CheckFinalJob) -
     let CheckFinalJob { batch, job } = it;
     let intake = store.intake(index);
     let (queue, key) = (intake.queue, &batch.fairness_key);
-    let content = content(&JobBatch::new(key, &batch.name, Millis(0)), job);
+    let content = content(
+        &batch.queue,
+        &JobBatch::new(key, &batch.name, Millis(0)),
+        job,
+    );
     let new = &Incoming {
         content: &with_tenant_header(queue, &content, key),
         buffer: None,

@@ -1,5 +1,6 @@
 //! Logs and applies changes of job batches.
 
+use tanda_model::Feature;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::job_batches::JobBatchState;
 
@@ -72,6 +73,18 @@ impl JobBatchLog<'_> {
             };
             it.end_final_job(Fate::Dropped);
         });
+    }
+
+    /// Takes the batch of each replaced job. Call it after their removal: a crash in between then
+    /// fails a batch, and hides no later loss.
+    pub(crate) fn count_replaced(&mut self, cx: &mut Cx<'_>, numbers: &[JobBatchNumber]) {
+        if self.store.config().supports(Feature::FailedJobBatches) {
+            for run in numbers.chunk_by(PartialEq::eq) {
+                if let Some(&number) = run.first() {
+                    self.write(cx, &JobBatchRecord::Replaced(number, run.len() as u64));
+                }
+            }
+        }
     }
 
     pub(crate) fn forget(&mut self, cx: &mut Cx<'_>, mut numbers: Vec<JobBatchNumber>) {

@@ -156,12 +156,20 @@ async fn first_job_batches(
     scan: &TenantScan,
     key: &str,
 ) -> BTreeMap<Arc<str>, Vec<JobBatch>> {
+    let has_failed_state = Feature::FailedJobBatches.is_in(state.client.cluster_version());
     let mut all = BTreeMap::new();
     let samples =
         (scan.samples.iter()).filter(|it| it.job_batches.open + it.job_batches.closed > 0);
     for sample in samples.take(QUEUES_WITH_JOB_BATCHES_MAX) {
         let mut found = Vec::new();
-        for selected in [JobBatchState::Closed, JobBatchState::Open] {
+        for selected in [
+            JobBatchState::Failed,
+            JobBatchState::Closed,
+            JobBatchState::Open,
+        ] {
+            if selected == JobBatchState::Failed && !has_failed_state {
+                continue;
+            }
             let request = ListJobBatches {
                 vhost: scan.vhost,
                 queue: sample.name.to_string(),

@@ -2,11 +2,13 @@
 
 use tanda_api::queue;
 use tanda_model::{
-    QueueExplanation, QueueNotFound, ThrottleUnit, VhostId,
+    Feature, QueueExplanation, QueueNotFound, ThrottleUnit, VhostId,
     cost::CostTurn,
     manage::{
         failures::FailureReport,
-        job_batches::{JobBatchSummary, SummarizeJobBatches},
+        job_batches::{
+            FailedJobBatches, JobBatchSummary, ShowFailedJobBatches, SummarizeJobBatches,
+        },
         outcomes::JobReport,
         schedules::{ListSchedules, ScheduleReport},
         shares::ShareReport,
@@ -145,6 +147,21 @@ pub(crate) async fn job_batches(
         queue: name.to_owned(),
     };
     Ok(deps.client.ask(request).await?.ok())
+}
+
+pub(crate) async fn failed_job_batches(
+    deps: &ApiDeps,
+    vhost: VhostId,
+    name: &str,
+) -> Result<Option<FailedJobBatches>, Problem> {
+    if !Feature::FailedJobBatches.is_in(deps.client.cluster_version()) {
+        return Ok(None);
+    }
+    let queue = name.to_owned();
+    Ok(deps
+        .client
+        .ask(ShowFailedJobBatches { vhost, queue })
+        .await?)
 }
 
 pub(crate) const fn describe_demand(demand: Demand) -> queue::Demand {

@@ -21,6 +21,7 @@ pub(crate) fn describe(
             JobBatchState::Open => api::JobBatchState::Open,
             JobBatchState::Closed => api::JobBatchState::Closed,
             JobBatchState::Finished => api::JobBatchState::Finished,
+            JobBatchState::Failed => api::JobBatchState::Failed,
             JobBatchState::Cancelled | JobBatchState::Blocked => api::JobBatchState::Cancelled,
         },
         blocked: report.state == JobBatchState::Blocked,

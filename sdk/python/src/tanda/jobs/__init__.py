@@ -15,10 +15,11 @@
 from ._asyncio import AsyncDefinition, AsyncJobs
 from ._blocking import Definition, Jobs
 from ._control import JobState, StoredJob
-from ._job import AsyncJob, Job
+from ._job import AsyncJob, FinishedBatch, Job
 from ._limits import Rate
 from ._many import SendManyError
 from ._middleware import Middleware, Send
+from ._named_batch import AsyncNamedBatch, NamedBatch
 from ._registry import Sent
 from ._schedules import Cron, Every, ScheduleEntry
 from ._spec import DefineOptions, SendOptions
@@ -28,15 +29,18 @@ __all__ = [
     "AsyncDefinition",
     "AsyncJob",
     "AsyncJobs",
+    "AsyncNamedBatch",
     "AsyncWorker",
     "Cron",
     "DefineOptions",
     "Definition",
     "Every",
+    "FinishedBatch",
     "Job",
     "JobState",
     "Jobs",
     "Middleware",
+    "NamedBatch",
     "Rate",
     "ScheduleEntry",
     "Send",

@@ -17,6 +17,7 @@ from ._endpoint import client_arguments
 from ._job import AsyncJob
 from ._many import Windows
 from ._middleware import Middleware, nested_async
+from ._named_batch import AsyncNamedBatch, BatchId
 from ._outgoing import Outgoing, TenantRule
 from ._polling import Polling
 from ._registry import Registry, Sent
@@ -86,12 +87,21 @@ class AsyncJobs(Registry):
         return windows.sent
 
     async def send_batch(
-        self, name: Key, messages: Iterable[Message], *, then: Message | None = None
+        self,
+        name: Key,
+        messages: Iterable[Message],
+        *,
+        then: Message | None = None,
+        always: bool = False,
     ) -> JobBatch:
         """See `Jobs.send_batch`."""
         jobs = [await self._chain.prepare_once_async(it) for it in messages]
         then = then and with_batch_tenant(await self._chain.prepare_once_async(then), jobs)
-        return await self._sender.send_batch(Batch(name, jobs, then))
+        return await self._sender.send_batch(Batch(name, jobs, then, always))
+
+    def batch(self, job: BaseDefinition[...], name: Key, *, tenant: Key) -> AsyncNamedBatch:
+        """See `Jobs.batch`."""
+        return AsyncNamedBatch(self, BatchId.of(job.queue, name, tenant))
 
     async def status(self, handle: str) -> JobState:
         """See `Jobs.status`."""

@@ -14,7 +14,11 @@ from ._wait import Wait
 
 
 class Batch:
-    def __init__(self, name: Key, messages: list[Message], then: Message | None) -> None:
+    def __init__(
+        self, name: Key, messages: list[Message], then: Message | None, always: bool
+    ) -> None:
+        if always and not then:
+            raise InvalidArgumentError("`always` applies to a final job; pass `then`, or remove it")
         if not (first := messages[0] if messages else then):
             raise InvalidArgumentError("the batch has no jobs; pass some, or a final job")
         self.name = to_key("name", name)
@@ -22,6 +26,7 @@ class Batch:
         self.tenant = tenant_of(first)
         self.messages = messages
         self.then = then
+        self.always = always
         for message in messages:
             if (found := (message.queue, tenant_of(message))) != (self.queue, self.tenant):
                 advice = f"all jobs of the batch must have {(self.queue, self.tenant)}"
@@ -44,7 +49,8 @@ class Batch:
             "name": self.name,
             "messages": [queues.adapt(it, wait) for it in self.messages],
             "fairness_key": self.tenant or None,
-            "then": then and FinalJob(then.queue, then.payload, headers=then.headers),
+            "then": then
+            and FinalJob(then.queue, then.payload, headers=then.headers, always=self.always),
         }
 
 

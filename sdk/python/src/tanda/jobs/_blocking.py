@@ -16,6 +16,7 @@ from ._endpoint import client_arguments
 from ._job import Job
 from ._many import Windows
 from ._middleware import Middleware, nested
+from ._named_batch import BatchId, NamedBatch
 from ._outgoing import Outgoing, TenantRule
 from ._polling import Polling
 from ._registry import Registry, Sent
@@ -116,16 +117,31 @@ class Jobs(Registry):
         return windows.sent
 
     def send_batch(
-        self, name: Key, messages: Iterable[Message], *, then: Message | None = None
+        self,
+        name: Key,
+        messages: Iterable[Message],
+        *,
+        then: Message | None = None,
+        always: bool = False,
     ) -> JobBatch:
-        """Send jobs of one queue and tenant as a batch. The job `then` runs once all have ended.
+        """Send jobs of one queue and tenant as a batch.
+
+        The job `then` runs once all have completed. With `always`, it also runs if some have failed
+        or were removed.
 
         If a send fails, the call raises its error and does not close the batch. If all jobs have
         idempotency keys, the call is safe to repeat.
         """
         jobs = [self._chain.prepare_once(it) for it in messages]
         then = then and with_batch_tenant(self._chain.prepare_once(then), jobs)
-        return self._sender.send_batch(Batch(name, jobs, then))
+        return self._sender.send_batch(Batch(name, jobs, then, always))
+
+    def batch(self, job: BaseDefinition[...], name: Key, *, tenant: Key) -> NamedBatch:
+        """Return the batch `name` in the queue of the definition `job`, without I/O.
+
+        `tenant` is "" for jobs without one.
+        """
+        return NamedBatch(self, BatchId.of(job.queue, name, tenant))
 
     def status(self, handle: str) -> JobState:
         """Return the state of a tracked job. It is `unknown` after the queue's `dedup-window`."""

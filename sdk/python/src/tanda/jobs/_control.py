@@ -14,8 +14,9 @@ from uuid import UUID
 from .._arguments import Key, require_count, to_key
 from .._errors import ManagementError, TandaError
 from ..fila import Message
-from ..management import Management
+from ..management import JobBatch, Management
 from ._format import APPLICATION_HEADER, NAME_HEADER, Handle
+from ._named_batch import BatchId
 from ._queues import Queues, QueueSettings, is_missing_queue
 from ._schedules import Cron, Every, Existing, ScheduleEntry, ScheduleList
 from ._spec import Spec
@@ -103,6 +104,25 @@ class Control:
                 raise
             return False
         return True
+
+    def batch_counts(self, batch: BatchId) -> JobBatch | None:
+        try:
+            return self._management.job_batch(batch.queue, batch.name, fairness_key=batch.tenant)
+        except ManagementError as error:
+            if error.code not in ("batch_not_found", "queue_not_found"):
+                raise
+            return None
+
+    def cancel_batch(self, batch: BatchId) -> bool:
+        queue, tenant, name = batch
+        self._queues.ensure(queue, monotonic())  # A block must precede the first job.
+        try:
+            cancel = self._management.cancel_job_batch
+            return cancel(queue, name, fairness_key=tenant, block=True).changed
+        except ManagementError as error:
+            if error.code != "batch_finished":
+                raise
+            return False
 
     def list(self, spec: Spec, failed: bool, tenant: Key | None, limit: int) -> list[StoredJob]:
         require_count("limit", limit)

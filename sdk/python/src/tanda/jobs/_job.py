@@ -11,6 +11,16 @@ current_tenant = ContextVar("tanda.tenant", default="")
 """The tenant of the running job, which the jobs that it sends inherit."""
 
 
+@dataclass(frozen=True)
+class FinishedBatch:
+    """How the jobs of a batch have ended."""
+
+    name: str
+    completed: int
+    failed: int
+    removed: int
+
+
 @dataclass(slots=True)
 class Job[D: (Delivery, AsyncDelivery) = Delivery]:
     """The first argument of a handler. An asyncio handler gets an `AsyncJob`."""
@@ -37,6 +47,15 @@ class Job[D: (Delivery, AsyncDelivery) = Delivery]:
     def attempt(self) -> int:
         """1 for the first run."""
         return self.delivery.attempt
+
+    @property
+    def batch(self) -> FinishedBatch | None:
+        """The batch whose final job this is."""
+        headers = self.delivery.headers
+        if (name := headers.get("x-batch")) is None or "x-batch-completed" not in headers:
+            return None
+        counts = (int(headers[f"x-batch-{it}"]) for it in ("completed", "failed", "removed"))
+        return FinishedBatch(name, *counts)
 
 
 AsyncJob = Job[AsyncDelivery]  # A `type` alias could not be called.

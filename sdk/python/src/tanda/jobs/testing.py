@@ -27,7 +27,9 @@ from ._batch import Batch
 from ._blocking import Jobs
 from ._control import JobState, StoredJob
 from ._dispatcher import Dispatcher
+from ._fake_batch import FakeBatch
 from ._format import APPLICATION_HEADER, NAME_HEADER, Handle
+from ._named_batch import BatchId
 from ._schedules import Existing, ScheduleEntry, ScheduleList, conflict_of
 from ._spec import Spec
 
@@ -63,6 +65,8 @@ class _Broker:
         """For each failed job, its copy that a handler of `NAME.dlq` gets."""
         self._forgotten: set[UUID] = set()
         """The jobs whose idempotency keys are free again."""
+        self._batches: dict[BatchId, FakeBatch] = {}
+        self._by_final_job: dict[UUID, FakeBatch] = {}
 
     def spec(self, message: Message) -> Spec:
         name = (message.headers or {}).get(NAME_HEADER, "")
@@ -87,10 +91,31 @@ class _Broker:
         return [attempt(it) for it in messages]
 
     def send_batch(self, batch: Batch) -> JobBatch:
-        for message in [*batch.messages, *filter(None, [batch.then])]:
-            self.send(message)
-        count = len(batch.messages)
-        return JobBatch(batch.name, batch.tenant, "closed", count, count, 0, 0, 0, 0, None, True)
+        key = BatchId(batch.queue, batch.tenant, batch.name)
+        known, start = self._batches.get(key), len(self.sent)
+        originals = {it.id for it in map(self.send, batch.messages) if it.duplicate}
+        new = self.sent[start:]
+        if known is None or (new and known.counts().state in ("finished", "failed")):
+            known = self._batches[key] = FakeBatch(key)
+        known.jobs += new
+        originals -= {it.id for it in known.jobs}
+        if lost := [it for it in self.sent if it.id in originals and it.state != "completed"]:
+            text = f"a job of the batch {batch.name!r} is a duplicate of the job {lost[0].id}"
+            cause = "which has not completed and is not in this batch"
+            raise ManagementError(f"{text}, {cause}", 409, "batch_duplicate")
+        if known.is_cancelled:
+            known.cancel()
+        elif batch.then and not known.final:
+            self.send(batch.then)
+            known.final, known.always = self.sent[-1], batch.always
+            self._by_final_job[known.final.id] = known
+        return replace(known.counts(), changed=not known.is_cancelled)
+
+    def batch_counts(self, batch: BatchId) -> JobBatch | None:
+        return known.counts() if (known := self._batches.get(batch)) else None
+
+    def cancel_batch(self, batch: BatchId) -> bool:
+        return self._batches.setdefault(batch, FakeBatch(batch)).cancel()
 
     def fail(self, job: RecordedJob, error: str) -> None:
         job.state, job.error = "failed", error
@@ -106,7 +131,8 @@ class _Broker:
     def waiting(self) -> Iterator[RecordedJob]:
         """Yield each waiting job and then its dead letter, also those that arrive meanwhile."""
         for job in self.sent:
-            if job.state == "waiting":
+            batch = self._by_final_job.get(job.id)
+            if job.state == "waiting" and (batch is None or batch.release_final_job()):
                 yield job
             letter = self._dead_letters.get(job.id)
             if job.state == "failed" and letter and letter.state == "waiting":
@@ -247,8 +273,8 @@ class FakeJobs(_Fake):
         """Run each waiting job once on this thread, and then the jobs that it has sent.
 
         A handler's error fails its job and ends the call. The next call runs the job's handler on
-        `NAME.dlq`, if it has one, and the postponed jobs. A declared job never runs. The call fails
-        after 10,000 runs of jobs that were sent during it.
+        `NAME.dlq`, if it has one, and the postponed jobs. A declared job never runs, and a final
+        job waits for its batch. The call fails after 10,000 runs of jobs that were sent during it.
         """
         for job, dispatcher in self._waiting():
             delivery = FakeDelivery(job.message)
@@ -280,6 +306,8 @@ def _running(
     except BaseException as error:
         broker.fail(job, describe(error))
         raise
+    if job.state != "running":  # Its batch was cancelled meanwhile.
+        return
     match delivery.settlement:
         case None | Settlement(action="ack"):
             job.state = "completed"

@@ -363,7 +363,7 @@ class Management:
     def cancel_job_batch(
         self, queue: str, name: Key, *, fairness_key: Key | None = None, block: bool = False
     ) -> JobBatch:
-        """Remove a batch's waiting and running jobs. The broker stores no final job.
+        """Remove a batch's waiting and running jobs, and its final job.
 
         With `block`, it also removes later jobs of that name until the queue forgets the batch.
         """

@@ -11,12 +11,12 @@ from ._http import Http, encode, segment
 from ._records import decode_record
 from ._schedules import encode_payload
 
-JobBatchState = Literal["open", "closed", "finished", "cancelled"]
+JobBatchState = Literal["open", "closed", "finished", "failed", "cancelled"]
 
 
 @dataclass(frozen=True)
 class FinalJob:
-    """The job that the broker stores when a batch finishes. It has the batch's fairness key."""
+    """The job that the broker stores once all jobs have completed. It has the batch's tenant."""
 
     queue: str
     payload: bytes | str | None = field(default=None, repr=False)
@@ -25,6 +25,8 @@ class FinalJob:
     """Instead of `payload`, a value to encode as JSON."""
     headers: Mapping[str, str] | None = field(default=None, repr=False)
     content_type: str | None = None
+    always: bool = False
+    """Store the job even if others have failed or were removed."""
 
 
 @dataclass(frozen=True)
@@ -91,15 +93,28 @@ class Submission:
                 result.add_note("This call has not closed the job batch. Other jobs may be stored.")
                 raise result
             stored += not result.duplicate
+        closing = self._closing
+        if stored < len(results):
+            closing = closing | {"duplicates": self._duplicates(results)}
         try:
             if stored and (total := http.fetch("GET", path(""), decode_job_batch).total) < stored:
                 text = f"the batch has only {total} of {stored} new jobs"
                 advice = "if it was cancelled during this call, cancel it again"
                 raise ManagementError(f"{text}; {advice}", 409, "batch_incomplete")
-            return http.fetch("POST", path("/close"), decode_job_batch, self._closing)
+            return http.fetch("POST", path("/close"), decode_job_batch, closing)
         except TandaError as error:
             error.add_note("The jobs were stored, but closing their batch failed.")
             raise
+
+    def _duplicates(self, results: list[Receipt | TandaError]) -> dict[str, str]:
+        """The broker checks the originals, unless this call has stored them."""
+        receipts = [it for it in results if isinstance(it, Receipt)]
+        own = {it.id for it in receipts if not it.duplicate}
+        return {
+            str(receipt.id): _key_text(message.idempotency_key)
+            for message, receipt in zip(self._messages, receipts, strict=True)
+            if receipt.id not in own
+        }
 
     def _job(self, message: Message, header: str) -> Message:
         headers = {header: self._name, **(message.headers or {})}
@@ -118,10 +133,12 @@ def encode_closing(then: FinalJob | None, *, allow_empty: bool) -> dict[str, obj
         return {"allow_empty": allow_empty}
     if not isinstance(then, FinalJob):
         raise invalid("then", then, "use a FinalJob")
-    job = encode_payload(then.payload, then.json)
+    job: dict[str, object] = {**encode_payload(then.payload, then.json)}
     job |= {"queue": then.queue, "headers": dict(then.headers or {})}
     if then.content_type is not None:
         job["content_type"] = then.content_type
+    if not then.always:
+        job["only_if_completed"] = True
     return {"allow_empty": allow_empty, "then": job}
 
 

@@ -33,7 +33,7 @@ pub(crate) fn final_job(queue: &QueueState, number: JobBatchNumber) -> Option<Or
         routing_key: Some(batch.key.to_string()),
         at_least_once: true,
         is_final_job: true,
-        content: content(batch, job).into(),
+        content: content(&identity.name, batch, job).into(),
     })
 }
 
@@ -66,7 +66,7 @@ pub(crate) fn with_tenant_header(queue: &Queue, content: &[u8], key: &str) -> Ve
     )
 }
 
-pub(crate) fn content(batch: &JobBatch, job: &FinalJob) -> Vec<u8> {
+pub(crate) fn content(queue: &str, batch: &JobBatch, job: &FinalJob) -> Vec<u8> {
     let mut headers = Vec::new();
     let mut table = TableWriter::new(&mut headers);
     for (name, value) in &job.headers {
@@ -75,7 +75,8 @@ pub(crate) fn content(batch: &JobBatch, job: &FinalJob) -> Vec<u8> {
     let counts = [batch.jobs.completed, batch.jobs.failed, batch.jobs.removed];
     let values = [Value::text(&batch.name)]
         .into_iter()
-        .chain(counts.map(|it| Value::I64(it.cast_signed())));
+        .chain(counts.map(|it| Value::I64(it.cast_signed())))
+        .chain([Value::text(queue)]);
     for (name, value) in FINAL_JOB_HEADERS.into_iter().zip(values) {
         table.value(ShortStr::clip(name), &value);
     }

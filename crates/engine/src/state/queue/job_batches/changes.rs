@@ -36,6 +36,9 @@ impl JobBatchChanges<'_> {
                 }
                 self.0.job_batches.take_if(|it| it.is_unused());
             }
+            JobBatchChange::Record(JobBatchRecord::Replaced(number, count)) => {
+                self.edit(*number, |it| it.replaced += count);
+            }
             JobBatchChange::Departing(slots, now, reason) => {
                 slots
                     .iter()

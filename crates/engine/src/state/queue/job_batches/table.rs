@@ -19,16 +19,21 @@ const ENDED_BYTES: usize = 64;
 /// What the leader must do next with a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Task {
+    /// Gives a closed or failed batch its [`JobBatch::state_by_counts`].
     Finish,
     RemoveJobs,
     SendFinalJob,
     ForgetObsolete,
-    /// The times of these three are the start of the retention.
+    /// The times of the remaining tasks are the start of the retention.
     ForgetOpen,
     ForgetEnded,
     /// The batch had only a final job, which a repeated close would store again if the batch were
     /// forgotten early.
     ForgetEmpty,
+    /// A redrive can finish the batch, so it is never forgotten early.
+    ForgetFailed,
+    /// Likewise, but a newer batch has the name.
+    ForgetFailedObsolete,
 }
 
 type TaskEntry = (Task, Millis, JobBatchNumber);
@@ -132,15 +137,18 @@ impl JobBatchTable {
         self.find(key, name)
     }
 
-    /// The batches of a name whose final jobs wait, newest first.
-    pub(crate) fn waiting_namesakes(&self, of: &JobBatch) -> impl Iterator<Item = JobBatchNumber> {
+    /// The batches of a name that a cancellation would change, newest first.
+    pub(crate) fn cancellable_namesakes(
+        &self,
+        of: &JobBatch,
+    ) -> impl Iterator<Item = JobBatchNumber> {
         let bound = |number| (Arc::clone(&of.key), Arc::clone(&of.name), number);
         let all = self
             .names
             .range(bound(0)..=bound(u64::MAX))
             .rev()
             .map(|it| it.2);
-        all.filter(|it| self.get(*it).is_some_and(|it| it.waiting_job().is_some()))
+        all.filter(|it| self.get(*it).is_some_and(JobBatch::is_cancellable))
     }
 
     /// The queues of the planned and waiting final jobs, from this name on.
@@ -322,25 +330,31 @@ impl JobBatchTable {
 }
 
 impl Task {
-    pub(crate) const FORGET: [Self; 4] = [
+    pub(crate) const FORGET: [Self; 6] = [
         Self::ForgetObsolete,
         Self::ForgetOpen,
         Self::ForgetEnded,
         Self::ForgetEmpty,
+        Self::ForgetFailed,
+        Self::ForgetFailedObsolete,
     ];
 
     /// The time from a batch's entry in [`JobBatchTable::with_task`] until the task is due.
     pub(crate) const fn delay_ms(self, retention_ms: u64) -> u64 {
         match self {
             Self::Finish | Self::RemoveJobs | Self::SendFinalJob | Self::ForgetObsolete => 0,
-            Self::ForgetOpen | Self::ForgetEnded | Self::ForgetEmpty => retention_ms,
+            Self::ForgetOpen
+            | Self::ForgetEnded
+            | Self::ForgetEmpty
+            | Self::ForgetFailed
+            | Self::ForgetFailedObsolete => retention_ms,
         }
     }
 }
 
 impl Row {
     fn task(&self, number: JobBatchNumber) -> Option<TaskEntry> {
-        use JobBatchState::{Blocked, Cancelled, Closed, Finished, Open};
+        use JobBatchState::{Blocked, Cancelled, Closed, Failed, Finished, Open};
         let batch = &self.batch;
         let (task, at) = match (batch.state, batch.jobs.pending) {
             _ if batch.waiting_job().is_some() => (Task::SendFinalJob, self.retry.at),
@@ -348,6 +362,9 @@ impl Row {
             (Open | Closed | Finished, 1..) => return None,
             (Open, 0) => (Task::ForgetOpen, batch.active_at),
             (Closed, 0) => (Task::Finish, self.retry.at),
+            (Failed, _) if batch.state_by_counts() != Failed => (Task::Finish, self.retry.at),
+            (Failed, _) if batch.is_obsolete => (Task::ForgetFailedObsolete, batch.active_at),
+            (Failed, _) => (Task::ForgetFailed, batch.active_at),
             // A redrive must still learn that their jobs were cancelled.
             (Cancelled | Blocked, 0) if batch.jobs.failed > 0 => {
                 (Task::ForgetEnded, batch.active_at)
@@ -389,7 +406,7 @@ fn counters<'a>(
 ) -> impl Iterator<Item = &'a mut u64> {
     let of_state = match batch.state {
         JobBatchState::Open => &mut counts.open,
-        JobBatchState::Closed => &mut counts.closed,
+        JobBatchState::Closed | JobBatchState::Failed => &mut counts.closed,
         JobBatchState::Finished => &mut counts.finished,
         JobBatchState::Cancelled | JobBatchState::Blocked => &mut counts.cancelled,
     };

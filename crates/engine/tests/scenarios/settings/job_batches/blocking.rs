@@ -39,6 +39,19 @@ fn later_jobs_of_a_blocked_name_are_removed_and_cost_no_other_job() {
 }
 
 #[test]
+fn a_block_can_precede_the_first_job() {
+    let mut b = batched("batch-retention=5000");
+    assert_eq!([block(&mut b), block(&mut b)], [Ok(true), Ok(false)]);
+    b.assert_lasting_progress("cancelled");
+    b.send(&["a", "b"].map(member));
+    assert!(!b.close_batch());
+    b.assert_lasting_progress("cancelled removed=2");
+    assert_eq!((b.take_all("jobs"), b.final_jobs()), Default::default());
+    b.advance(6_000);
+    b.assert_lasting_progress("NotFound");
+}
+
+#[test]
 fn a_block_covers_only_its_tenant_and_name_and_no_finished_batch() {
     let mut b = batched("");
     b.offer(member("a"));

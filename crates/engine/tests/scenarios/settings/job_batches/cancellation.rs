@@ -133,11 +133,9 @@ fn a_cancellation_drops_a_waiting_final_job() {
         b.change("done", FULL).unwrap();
         b.call(closing_empty("doc", "done")).unwrap();
         if has_successor {
-            // The first cancellation ends only the newer batch.
             b.offer(member("a"));
-            assert_eq!(b.cancel_batch(), Ok(true));
         }
-        assert_eq!(b.cancel_batch(), Ok(true));
+        assert_eq!([b.cancel_batch(), b.cancel_batch()], [Ok(true), Ok(false)]);
         save(&mut b);
         assert_eq!(b.batch_problems(), None);
         b.change("done", "max-length=null").unwrap();

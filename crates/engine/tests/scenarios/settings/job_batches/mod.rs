@@ -5,6 +5,7 @@ mod arrival;
 mod blocking;
 mod cancellation;
 mod counts;
+mod failure;
 mod final_jobs;
 mod membership;
 mod retention;
@@ -155,7 +156,11 @@ impl Broker {
 
     /// Each message of `done` as its batch and the completed, failed and removed jobs.
     fn final_jobs(&mut self) -> String {
-        let describe = |it: &Peeked| FINAL_JOB_HEADERS.map(|name| header_of(it, name)).join(" ");
+        let describe = |it: &Peeked| {
+            let [values @ .., queue] = FINAL_JOB_HEADERS.map(|name| header_of(it, name));
+            assert_eq!(queue, "jobs");
+            values.join(" ")
+        };
         Vec::from_iter(self.messages_in("done").iter().map(describe)).join(", ")
     }
 

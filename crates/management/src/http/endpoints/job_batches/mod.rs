@@ -2,28 +2,35 @@
 
 mod closing;
 mod cursor;
+mod duplicates;
 mod request;
+mod stored_final_job;
 mod target;
 
-use axum::extract::{Path, RawQuery};
+use axum::extract::{Path, RawQuery, Request};
 use tanda_api::job_batch::{self as api, BatchHeader, JobBatch, JobBatchChange, JobBatchPage};
 use tanda_model::{
+    Feature,
     manage::job_batches::{
-        BlockJobBatch, CancelJobBatch, CloseJobBatch, JobBatchUpdate, ShowJobBatch,
+        BlockJobBatch, CancelJobBatch, CloseJobBatch, CloseJobBatchStrictly, JobBatchState,
+        JobBatchUpdate, ShowJobBatch,
     },
-    settings::Setting,
 };
 
 use self::closing::Closing;
 use self::cursor::Cursor;
+use self::duplicates::Duplicates;
 use self::target::{Action, JobBatchPath, Target};
+use crate::admin::Admin;
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
-use crate::http::protocol::{Answer, Json, Problem, Query, bad, object};
+use crate::http::protocol::{Answer, Json, Query, bad, object};
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
 use crate::http::views::job_batches::describe;
-use crate::settings::effective_value;
+
+/// Enough for the duplicates of 100,000 jobs.
+const CLOSE_BYTES_MAX: usize = 16 << 20;
 
 pub(super) fn routes(routes: &mut Routes) {
     for queue in [
@@ -54,12 +61,8 @@ type Params = Path<JobBatchPath>;
 /// A publisher needs this setting, and may not read the others.
 async fn header(state: Api, auth: AuthContext, path: Params) -> Answer<BatchHeader> {
     let target = Target::open(&state, &auth, Action::Show, path.0).await?;
-    let settings = target.settings_of(&target.batch.queue).await?;
-    let settings = settings.ok_or_else(|| Problem::queue_not_found(&target.batch.queue))?;
-    let value = effective_value(&settings, Setting::BatchHeader);
-    Ok(Json(BatchHeader {
-        batch_header: value.and_then(|it| Some(it.to_key()?.pop()?.name)),
-    }))
+    let batch_header = target.header().await?;
+    Ok(Json(BatchHeader { batch_header }))
 }
 
 async fn list(
@@ -71,6 +74,9 @@ async fn list(
 ) -> Answer<JobBatchPage> {
     let target = Target::open(&state, &auth, Action::List, path.0).await?;
     let (mut list, cursor) = request::list(&target.batch, &query, &body)?;
+    if list.state == Some(JobBatchState::Failed) {
+        (state.client).require(Feature::FailedJobBatches, "the state `failed`")?;
+    }
     if let Some(cursor) = cursor {
         list.after = Some(cursor.resolve(&target, &list).await?);
     }
@@ -107,16 +113,25 @@ async fn close(
     auth: AuthContext,
     path: Params,
     query: RawQuery,
-    body: BufferedBody,
+    request: Request,
 ) -> Answer<JobBatchChange> {
+    let body = BufferedBody::read(request, &state, CLOSE_BYTES_MAX).await?;
     let mut target = Target::open(&state, &auth, Action::Close, path.0).await?;
+    let (keys, body) = closing::take_duplicates(&body).map_err(bad)?;
     let mut body = object(&body)?;
     let query = Query::read_strictly(query.0.as_deref(), request::SINGLE)?;
     let batch = target.select(&query, &mut body)?;
     let Closing {
         then,
+        is_strict,
         mut allow_empty,
     } = Closing::parse(body).map_err(bad)?;
+    if is_strict {
+        let subject = "a final job without the option `always`";
+        state.client.require(Feature::FailedJobBatches, subject)?;
+    }
+    let target = &target;
+    Duplicates { target, keys }.check().await?;
     // A user may publish to a queue without any permission on its name.
     let named = then.as_ref().map(|it| it.queue.clone());
     let can_see = |queue: &str| named.as_deref() == Some(queue) || target.scope.can_see(queue);
@@ -132,12 +147,16 @@ async fn close(
             allow_empty = false;
         }
     }
-    let request = CloseJobBatch {
+    let close = CloseJobBatch {
         batch,
         then,
         allow_empty,
     };
-    Ok(respond(&state, target.ask(request).await?, can_see))
+    let update = match is_strict {
+        true => target.ask(CloseJobBatchStrictly { close }).await?,
+        false => target.ask(close).await?,
+    };
+    Ok(respond(&state, update, can_see))
 }
 
 async fn cancel(
@@ -168,11 +187,25 @@ async fn cancel(
         batch.fairness_key,
         if blocks { ", blocked" } else { "" }
     );
-    let change = async {
-        match blocks {
-            true => target.ask(BlockJobBatch { batch }).await,
-            false => target.ask(CancelJobBatch { batch }).await,
+    let cancel = |batch| {
+        let target = &target;
+        async move {
+            match blocks {
+                true => target.ask(BlockJobBatch { batch }).await,
+                false => target.ask(CancelJobBatch { batch }).await,
+            }
         }
+    };
+    let change = async {
+        // After this, the batch stores no further final job.
+        let outcome = cancel(batch.clone()).await;
+        if !stored_final_job::cancel(&target).await? {
+            return outcome;
+        }
+        Ok(JobBatchUpdate {
+            is_changed: true,
+            ..cancel(batch).await?
+        })
     };
     let update = scope.audited(&details, change).await?;
     Ok(respond(&state, update, |queue| scope.can_see(queue)))

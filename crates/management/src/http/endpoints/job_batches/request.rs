@@ -16,12 +16,15 @@ pub(super) const CANCEL: &[Parameter] = &[
     (KEY, "The tenant of the batch's jobs, if any"),
     (
         "block",
-        "With true, later jobs of this name are removed too",
+        "With true, later jobs of this name are removed too, even if the batch is unknown",
     ),
 ];
 pub(super) const LIST: &[Parameter] = &[
     (KEY, "Only the batches of this tenant"),
-    ("state", "`open`, `closed`, `finished` or `cancelled`"),
+    (
+        "state",
+        "`open`, `closed`, `finished`, `failed` or `cancelled`",
+    ),
     (
         "limit",
         "The most batches to return; 100 by default, and up to 1,000",
@@ -62,7 +65,7 @@ fn parse_state(text: &str) -> Result<JobBatchState, Problem> {
     let state = JobBatchState::ALL.into_iter().find(|it| it.name() == text);
     state.ok_or_else(|| {
         bad_query(format!(
-            "state is {text:?}, not open, closed, finished or cancelled"
+            "state is {text:?}, not open, closed, finished, failed or cancelled"
         ))
     })
 }

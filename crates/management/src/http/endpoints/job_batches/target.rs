@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use tanda_model::{
-    AdminCall,
+    AdminCall, Outcome,
     manage::{
         job_batches::{
             CheckFinalJob, FinalJob, JobBatchError, JobBatchRef, KEY_JOB_BATCHES_MAX,
@@ -12,6 +12,7 @@ use tanda_model::{
         },
         settings::{SettingsReport, ShowSettings},
     },
+    settings::Setting,
 };
 use tanda_session::login::Permission;
 
@@ -19,6 +20,7 @@ use super::request;
 use crate::http::auth::{AuthContext, scope::Scope};
 use crate::http::protocol::{Problem, Query, bad};
 use crate::http::state::ApiState;
+use crate::settings::effective_value;
 
 #[derive(Deserialize)]
 pub(super) struct JobBatchPath {
@@ -61,7 +63,7 @@ impl Action {
 }
 
 pub(super) struct Target<'a> {
-    state: &'a ApiState,
+    pub(super) state: &'a ApiState,
     pub(super) scope: Scope,
     pub(super) batch: JobBatchRef,
 }
@@ -114,6 +116,26 @@ impl<'a> Target<'a> {
             .map_err(|text| self.scope.forbidden(text))
     }
 
+    pub(super) fn require_read(&self, queue: &str) -> Result<(), Problem> {
+        let permits = self.scope.permits();
+        // The error must not name a queue that the caller may not see.
+        permits
+            .authorize(Permission::Read, "queue", queue)
+            .map_err(|_text| {
+                let text =
+                    "the batch has finished, and you may not consume from its final job's queue";
+                self.scope.forbidden(text.to_owned())
+            })
+    }
+
+    /// The header that names a job's batch.
+    pub(super) async fn header(&self) -> Result<Option<String>, Problem> {
+        let settings = self.settings_of(&self.batch.queue).await?;
+        let settings = settings.ok_or_else(|| Problem::queue_not_found(&self.batch.queue))?;
+        let value = effective_value(&settings, Setting::BatchHeader);
+        Ok(value.and_then(|it| Some(it.to_key()?.pop()?.name)))
+    }
+
     /// Checks the job's queue, which can be in another group, and counts the job as a publish.
     pub(super) async fn admit_final_job(&self, job: &FinalJob) -> Result<(), Problem> {
         let queue = &job.queue;
@@ -149,10 +171,7 @@ impl<'a> Target<'a> {
     }
 
     /// `None` if the virtual host has no such queue.
-    pub(super) async fn settings_of(
-        &self,
-        queue: &str,
-    ) -> Result<Option<Box<SettingsReport>>, Problem> {
+    async fn settings_of(&self, queue: &str) -> Result<Option<Box<SettingsReport>>, Problem> {
         let request = ShowSettings {
             vhost: self.batch.vhost,
             name: queue.to_owned(),
@@ -193,7 +212,7 @@ impl<'a> Target<'a> {
                 StatusCode::CONFLICT,
                 "batch_finished",
                 format!("the batch {name:?} {owner} has already finished"),
-                "to stop its final job, cancel that job in its queue",
+                "nothing is left to cancel; use another name for the next run",
             ),
             JobBatchError::TooMany => Problem::new(
                 StatusCode::TOO_MANY_REQUESTS,
@@ -211,8 +230,8 @@ impl<'a> Target<'a> {
                 "give each run its own batch name; jobs that you have sent since the first close \
                  belong to that batch, unless it had finished",
             ),
-            // No engine returns this.
-            JobBatchError::NeedsFinalize => Problem::stopped(),
+            // The queue's group learns of `cluster finalize` a moment after this node.
+            JobBatchError::NeedsFinalize => Problem::unavailable(Outcome::NotExecuted),
             JobBatchError::Invalid(text) => bad(text),
             JobBatchError::NoRoom(text) => Problem::insufficient_storage(text),
         }

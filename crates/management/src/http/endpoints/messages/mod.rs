@@ -76,7 +76,7 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 /// Sends a request that counts against the limit on concurrent peeks.
-async fn browse<C>(state: &ApiState, request: C) -> Result<C::Reply, Problem>
+pub(super) async fn browse<C>(state: &ApiState, request: C) -> Result<C::Reply, Problem>
 where
     C: AdminCall<Reply: Send> + Send + 'static,
 {
@@ -135,34 +135,35 @@ impl ReadableQueue {
     }
 
     fn problem(&self, error: BrowseError) -> Problem {
-        match error {
-            BrowseError::NotFound => self.not_found(),
-            BrowseError::Exclusive => self.exclusive(),
-            BrowseError::Storage => Problem::storage_full(),
-            BrowseError::Unavailable => Problem::unavailable(tanda_model::Outcome::Unknown),
-            BrowseError::Unreadable => Problem::new(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "unreadable",
-                format!(
-                    "a part of the queue {:?} cannot be read from the disk",
-                    self.name
-                ),
-                "GET /api/tanda/health names the cause; try again once the disk works",
-            ),
-        }
+        browse_problem(&self.name, error)
     }
 
     fn not_found(&self) -> Problem {
-        Problem::queue_not_found(&self.name)
+        self.problem(BrowseError::NotFound)
     }
 
     fn exclusive(&self) -> Problem {
-        Problem::new(
+        self.problem(BrowseError::Exclusive)
+    }
+}
+
+pub(super) fn browse_problem(queue: &str, error: BrowseError) -> Problem {
+    match error {
+        BrowseError::NotFound => Problem::queue_not_found(queue),
+        BrowseError::Exclusive => Problem::new(
             StatusCode::BAD_REQUEST,
             "queue_exclusive",
-            format!("the queue {:?} is exclusive to a connection", self.name),
+            format!("the queue {queue:?} is exclusive to a connection"),
             "only that connection can read or remove its messages",
-        )
+        ),
+        BrowseError::Storage => Problem::storage_full(),
+        BrowseError::Unavailable => Problem::unavailable(tanda_model::Outcome::Unknown),
+        BrowseError::Unreadable => Problem::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "unreadable",
+            format!("a part of the queue {queue:?} cannot be read from the disk"),
+            "GET /api/tanda/health names the cause; try again once the disk works",
+        ),
     }
 }
 

@@ -56,6 +56,7 @@ impl Viewer<'_> {
             _ => work::first_missed(self.state, self.vhost_id, &queue.name).await,
         };
         let job_batches = work::job_batches(self.state, self.vhost_id, &queue.name).await?;
+        let failed = work::failed_job_batches(self.state, self.vhost_id, &queue.name).await?;
         let turns = work::cost_turns(self.state, self.vhost_id, queue).await?;
         let starvation = work::starvation(self.state, self.vhost_id, queue).await?;
         let failures = work::failures(self.state, self.vhost_id, &queue.name).await?;
@@ -74,6 +75,7 @@ impl Viewer<'_> {
             overridden: &overridden,
             missed: missed.as_ref(),
             job_batches: job_batches.as_deref(),
+            failed_job_batches: failed.as_ref(),
             message: report.as_ref(),
             vhost: self.vhost,
             is_default_vhost: self.vhost == self.state.config.fila_vhost,

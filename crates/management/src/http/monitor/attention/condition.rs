@@ -31,7 +31,7 @@ pub(crate) struct Subject {
     pub(crate) has_future_eta: bool,
     /// The schedule that has a miss.
     pub(crate) schedule: Option<Box<ScheduleReport>>,
-    /// The job batch that is idle, or whose final job waits.
+    /// The job batch that has failed, is idle, or whose final job waits.
     pub(crate) job_batch: Option<Box<JobBatchReport>>,
     pub(crate) unmatched_key: Option<UnmatchedKey>,
     pub(crate) starvation: Option<Box<Starvation>>,
@@ -83,6 +83,9 @@ pub(crate) enum Cause {
     },
     FinalJobWaiting {
         jobs: u64,
+    },
+    JobBatchFailed {
+        batches: u64,
     },
     JobBatchIdle {
         batches: u64,
@@ -179,6 +182,7 @@ impl Cause {
             Self::CoolingDown { .. } => (State::Failing, "cooling_down"),
             Self::ScheduleMissed { .. } => (State::Failing, "schedule_missed"),
             Self::FinalJobWaiting { .. } => (State::Stuck, "final_job_waiting"),
+            Self::JobBatchFailed { .. } => (State::Failing, "batch_failed"),
             Self::JobBatchIdle { .. } => (State::Failing, "batch_idle"),
             Self::SlowTenant { is_stalled: true } => (State::Stuck, "slow_tenant"),
             Self::SlowTenant { is_stalled: false } => (State::Slow, "slow_tenant"),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tanda_api::attention::AttentionSubject;
 use tanda_model::{
     Millis,
-    manage::job_batches::{JobBatchReport, JobBatchSummary},
+    manage::job_batches::{FailedJobBatches, JobBatchReport, JobBatchSummary},
 };
 
 use super::condition::{Cause, Condition, Subject};
@@ -22,6 +22,10 @@ pub(super) fn conditions(
         .map(|it| condition(Cause::FinalJobWaiting { jobs }, it, now));
     let idle = (summary.longest_idle).map(|it| condition(Cause::JobBatchIdle { batches }, it, now));
     blocked.into_iter().chain(idle)
+}
+
+pub(super) fn failed(it: FailedJobBatches, now: Millis) -> Condition {
+    condition(Cause::JobBatchFailed { batches: it.count }, it.latest, now)
 }
 
 fn condition(cause: Cause, batch: Box<JobBatchReport>, now: Millis) -> Condition {

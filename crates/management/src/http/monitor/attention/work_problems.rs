@@ -4,11 +4,12 @@
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
 
 use tanda_api::attention::AttentionSubject;
+use tanda_model::Feature;
 use tanda_model::Millis;
 use tanda_model::manage::times::LateAcks;
 use tanda_model::manage::work::{
-    SampleFailures, SampleJobBatches, SampleLateAcks, SampleStarvation, SampleThrottleFaults,
-    SampleTimingFaults, Selection, WorkStats,
+    SampleFailedJobBatches, SampleFailures, SampleJobBatches, SampleLateAcks, SampleStarvation,
+    SampleThrottleFaults, SampleTimingFaults, Selection, WorkStats,
 };
 use tokio::time::{Instant, timeout_at};
 
@@ -200,6 +201,16 @@ impl WorkProblems {
             let (vhost, name) = (summary.vhost, Arc::clone(&summary.queue));
             for it in job_batches::conditions(summary, now, threshold_ms) {
                 add(vhost, &name, it);
+            }
+        }
+        if Feature::FailedJobBatches.is_in(monitor.deps.client.cluster_version()) {
+            let found = scan.list(|from| SampleFailedJobBatches { from });
+            for it in found.await.ok()? {
+                add(
+                    it.vhost,
+                    &Arc::clone(&it.queue),
+                    job_batches::failed(it, now),
+                );
             }
         }
         Some(())

@@ -45,6 +45,7 @@ impl Sentences<'_> {
             Cause::CoolingDown { keys } => self.cooling_down(keys),
             Cause::ScheduleMissed { schedules } => self.schedule_missed(schedules),
             Cause::FinalJobWaiting { jobs } => self.final_job_waiting(jobs),
+            Cause::JobBatchFailed { batches } => self.job_batch_failed(batches),
             Cause::JobBatchIdle { batches } => self.job_batch_idle(batches),
             Cause::PoisonMessage => self.poison_message(),
             Cause::ConsumerNotAcking | Cause::LongJobs => self.consumer_not_acking(),
@@ -251,6 +252,13 @@ impl Sentences<'_> {
         match self.job_batch() {
             Some(text) => text.final_job_waiting(jobs, self.can_see),
             None => self.with_explain("The final job of a batch waits for its queue.".to_owned()),
+        }
+    }
+
+    fn job_batch_failed(&self, batches: u64) -> (String, String) {
+        match self.job_batch() {
+            Some(text) => text.failed(batches),
+            None => self.with_explain("A batch has failed, and has no final job.".to_owned()),
         }
     }
 
