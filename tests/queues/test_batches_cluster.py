@@ -10,10 +10,13 @@ from queue import Empty, SimpleQueue
 from threading import Event
 
 import pika
+import pytest
+import tanda
 from pika.adapters.blocking_connection import BlockingChannel
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 from pika.exceptions import AMQPError
 
+from broker import ADMIN_KEY
 from checks import HOUR_MS, until
 from client import Json
 from cluster import Cluster
@@ -173,3 +176,48 @@ def test_each_final_job_is_stored_once_with_exact_counts(tmp_path: Path) -> None
         ]
         expected = [(it, counts_of(it)) for it in range(BATCHES) if not is_cancelled(it)]
         assert sorted(stored) == expected
+
+
+def test_a_follower_forwards_a_cancellation_and_a_failed_batch_survives_its_leader(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # Otherwise a renewal would find the cancellation.
+    monkeypatch.setattr("tanda.fila._job.Job._renewal_delay", lambda _: 600)
+    with ExitStack() as stack:
+        cluster = Cluster(tmp_path)
+        stack.callback(cluster.remove)
+        cluster.form()
+        app = Application(cluster)
+        settings = {"batch-header": "tanda-batch", "visibility-timeout": HOUR_MS}
+        app.call("POST", "queues/pages/settings", settings, done=409)
+        leader = cluster.leader("pages")
+        follower = next(it for it in cluster.nodes if it is not leader)
+        url = f"http://127.0.0.1:{follower.ports['http']}"
+        jobs = stack.enter_context(tanda.Jobs(url, api_key=ADMIN_KEY))
+        running, is_repaired, assembled = [], Event(), []
+
+        @jobs.define("page", queue="pages", attempts=1)
+        def page(job, upload: str):
+            running.append(job.delivery)
+            if upload == "cancelled":
+                job.delivery.cancelled.wait()
+            assert is_repaired.is_set()
+
+        @jobs.define("assemble", queue="documents")
+        def assemble(job):
+            assembled.append(job.batch.name)
+
+        for name in "cancelled", "failed":
+            jobs.send_batch(name, [page.message(name)], then=assemble.message())
+        with jobs.start(grace=0):
+            until(lambda: len(running) == 2, "both jobs have started")
+            assert jobs.batch(page, "cancelled", tenant="").cancel()
+            until(lambda: any(it.cancel_cause for it in running), "the handler is cancelled")
+            failed = jobs.batch(page, "failed", tenant="")
+            until(lambda: failed.counts().state == "failed", "the batch has failed")
+            leader.kill()
+            cluster.repair()
+            is_repaired.set()
+            assert app.call("GET", "queues/pages/batches/failed")["state"] == "failed"
+            follower.tanda("redrive", "pages")
+            assert until(lambda: assembled, "the final job has run") == ["failed"]

@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::delivery::{DeliveryBatch, DeliveryMeta};
 use tanda_wire::fila::resume::{DeliveryName, HeldDelivery};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::error::RequestError;
@@ -43,6 +44,8 @@ pub(crate) struct Lease {
     is_ended: AtomicBool,
     /// A nack may have reached the broker, so no other request may be sent.
     is_nacked: AtomicBool,
+    /// Wakes the renewals after a cancellation.
+    pub(crate) cancelled: Notify,
 }
 
 impl Lease {
@@ -59,6 +62,7 @@ impl Lease {
             length_ms: length_ms.into(),
             is_ended: false.into(),
             is_nacked: false.into(),
+            cancelled: Notify::new(),
         }
     }
 
@@ -194,6 +198,16 @@ impl LeaseTable {
             lease
         });
         leases.collect()
+    }
+
+    /// Ends the lease of a message that a cancellation has removed.
+    pub(crate) fn cancel(&self, queue: &Arc<str>, message_id: [u8; 16]) {
+        let entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let key = (Arc::clone(queue), u128::from_ne_bytes(message_id));
+        if let Some(lease) = entries.latest.get(&key).and_then(Weak::upgrade) {
+            lease.is_ended.store(true, SeqCst);
+            lease.cancelled.notify_one();
+        }
     }
 }
 

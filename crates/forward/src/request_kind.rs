@@ -72,6 +72,7 @@ impl RequestKind {
             | QueueEvent::Placed(_)
             | QueueEvent::Left(_)
             | QueueEvent::Delivery(_)
+            | QueueEvent::Cancelled(_)
             | QueueEvent::SubscriptionEnded(_) => {
                 return None;
             }

@@ -275,6 +275,7 @@ pub(crate) const fn is_ordered(event: &Event) -> bool {
             | QueueEvent::Got(_)
             | QueueEvent::Subscribed(..)
             | QueueEvent::Left(_)
+            | QueueEvent::Cancelled(_)
             | QueueEvent::SubscriptionEnded(_) => true,
             QueueEvent::Committed(..)
             | QueueEvent::Published(_)
@@ -412,6 +413,7 @@ pub(crate) fn undelivered_of(event: Event) -> Option<Undelivered> {
             | QueueEvent::Placed(_)
             | QueueEvent::Left(_)
             | QueueEvent::SubscribeFailed(_)
+            | QueueEvent::Cancelled(_)
             | QueueEvent::SubscriptionEnded(_),
         )
         | Event::Watch(..)
@@ -447,6 +449,7 @@ pub(crate) const fn failed_answer(conn: ConnId, event: &Event) -> Option<(ConnId
             | QueueEvent::Routed(_)
             | QueueEvent::Placed(_)
             | QueueEvent::Left(_)
+            | QueueEvent::Cancelled(_)
             | QueueEvent::SubscriptionEnded(_),
         )
         | Event::Blocked(_)

@@ -85,7 +85,8 @@ def test_a_handler_that_ignores_its_cancellation_keeps_its_slot(connect, fila, m
 
 def test_forced_cancellation_reaches_the_handler(connect, fila, manage, broker, name):
     first, second = fila.fill(fila.create(name, visibility_timeout_ms=LONG_MS), [b"x"] * 2)
-    worker = connect.worker(fila, name, concurrency=1, renew_interval_ms=50)
+    # No renewal is due during the scenario.
+    worker = connect.worker(fila, name, concurrency=1, renew_interval_ms=LONG_MS)
     job = worker.next()
     manage("cancel", name, message=first).error("http", "message_leased", status=409)
     manage("cancel", name, message=first, force=True).ok()

@@ -1,6 +1,7 @@
 package fila
 
 import (
+	"context"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -24,7 +25,8 @@ type leaseState struct {
 	length    atomic.Int64 // The time from received to the end of the lease.
 	requested atomic.Int64 // The length that the application last asked for, which renewals keep.
 	ended     atomic.Bool
-	nacked    atomic.Bool // A nack may have reached the broker, so no further request may start.
+	nacked    atomic.Bool                             // A nack may have reached the broker, so no further request may start.
+	lost      atomic.Pointer[context.CancelCauseFunc] // Cancels the worker's handler.
 }
 
 func (l *leaseState) held() bool {
@@ -83,4 +85,18 @@ func (t *leaseTable) add(d *Delivery, now time.Time, resumable bool) *leaseState
 		t.sweepSize = max(2*len(t.latest), minSweepSize)
 	}
 	return l
+}
+
+// revoke ends the lease of a message that a cancellation has removed.
+func (t *leaseTable) revoke(queue string, id ID) {
+	t.mu.Lock()
+	l := t.latest[messageKey{queue, id}]
+	t.mu.Unlock()
+	if l == nil {
+		return
+	}
+	l.ended.Store(true)
+	if lost := l.lost.Load(); lost != nil {
+		(*lost)(ErrLeaseLost)
+	}
 }

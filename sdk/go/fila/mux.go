@@ -224,6 +224,7 @@ func (m *mux) receive(f filawire.Frame) (*batch, error) {
 	switch {
 	case f.Op == filawire.Ping:
 		m.post(filawire.Frame{Op: filawire.Pong, ID: f.ID})
+		m.onPing(f.Body)
 		return nil, nil
 	case m.endsLogin(f):
 		// Subscriptions continue with a new token, so the error must not match Unauthorized.
@@ -257,6 +258,24 @@ func (m *mux) receive(f filawire.Frame) (*batch, error) {
 		}
 	}
 	return b, nil
+}
+
+// onPing ends the lease of a message that a cancellation has removed.
+func (m *mux) onPing(body []byte) {
+	var notice struct {
+		Marker string
+		Stream uint32
+		ID     ID
+	}
+	if _, err := filawire.Decode(body, &notice); err != nil || notice.Marker != "tanda:cancelled" {
+		return
+	}
+	m.mu.Lock()
+	s := m.streams[notice.Stream]
+	m.mu.Unlock()
+	if s != nil {
+		s.revoke(notice.ID)
+	}
 }
 
 // endsLogin reports whether f says that the token has expired, as opposed to refusing a renewal.

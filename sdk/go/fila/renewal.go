@@ -12,6 +12,7 @@ import (
 // until stop is called. It calls lost if the lease ends. It uses only durations, because the
 // broker's clock may differ.
 func keepLease(d *Delivery, interval time.Duration, lost context.CancelCauseFunc) (stop func()) {
+	d.lease.lost.Store(&lost)
 	length := leaseLength(d)
 	interval = min(interval, length/3)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -36,6 +37,7 @@ func keepLease(d *Delivery, interval time.Duration, lost context.CancelCauseFunc
 		}
 	})
 	return func() {
+		d.lease.lost.Store(nil)
 		if cancel(); !timer.Stop() {
 			<-done
 		}

@@ -8,6 +8,7 @@ import (
 // stream is a subscription on one connection.
 type stream struct {
 	deliver func(m *mux, body []byte) error
+	revoke  func(ID)
 	ended   chan error // Has room for the one error.
 	mux     *mux
 	id      uint32

@@ -174,6 +174,7 @@ func mayResubscribe(err error) bool {
 
 func (s *Subscription) open() (*stream, error) {
 	st := &stream{deliver: s.deliver, ended: make(chan error, 1)}
+	st.revoke = func(id ID) { s.client.leases.revoke(s.queue, id) }
 	r := &request{op: filawire.Consume, queue: s.queue, repeatable: true, stream: st, abandoned: s.ctx.Done()}
 	r.prepare = func(m *mux) (err error) {
 		r.body, err = s.encodeConsume(m)

@@ -29,8 +29,7 @@ type WorkOptions struct {
 	// Timeout limits each run of the handler. The worker then cancels the handler with [ErrTimeout],
 	// and nacks its message at once. The default is no limit.
 	Timeout time.Duration
-	// RenewInterval is the longest time between renewals of a lease, and so until a handler learns
-	// that its message was cancelled. The default is 5 s.
+	// RenewInterval is the longest time between renewals of a lease. The default is 5 s.
 	RenewInterval time.Duration
 }
 

@@ -176,7 +176,7 @@ def test_the_fake_takes_batches_schedules_and_postponements() -> None:
         fake.drain()
     assert [(it.tenant, it.state) for it in fake.sent] == [
         ("acme", "waiting"),
-        ("acme", "completed"),
+        ("acme", "waiting"),  # The final job waits for the postponed one.
     ]
     assert fake.schedules["nightly"].args == {"number": 2}
 

@@ -8122,7 +8122,7 @@ export interface components {
             next_cursor: string | null;
             total: number;
         };
-        JobBatchState: ("open" | "closed" | "finished" | "cancelled") | string;
+        JobBatchState: ("open" | "closed" | "finished" | "cancelled" | "failed") | string;
         JobType: {
             completed: number;
             dead_lettered: number;

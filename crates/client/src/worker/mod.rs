@@ -149,7 +149,7 @@ impl Worker {
     }
 
     /// Sets the time between the renewals of a lease; 5 s by default, and at most a third of the
-    /// lease. A forced cancellation reaches the handler with the next renewal.
+    /// lease.
     pub const fn renew_interval(mut self, interval: Duration) -> Self {
         self.renew_interval = interval;
         self

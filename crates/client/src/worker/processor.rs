@@ -12,7 +12,7 @@ use tanda_wire::fila::{ErrorCode, REQUEUE_ERROR, RETRY_PREFIX};
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit, watch};
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::failure::{CancelCause, PermanentError, describe};
 use crate::delivery::Delivery;
@@ -278,7 +278,7 @@ async fn renew_until_lost(delivery: &Delivery, interval: Duration) {
     let remaining = || delivery.lease().remaining(Instant::now());
     let mut wait = interval.saturating_sub(length.saturating_sub(remaining()));
     loop {
-        sleep(wait.min(remaining())).await;
+        _ = timeout(wait.min(remaining()), delivery.lease().cancelled.notified()).await;
         let left = remaining();
         if delivery.is_released() || left.is_zero() {
             break;

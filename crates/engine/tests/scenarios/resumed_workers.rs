@@ -1,9 +1,10 @@
 //! A worker that subscribes again names what it has received, and settles only those deliveries.
 
+use tanda_model::manage::messages::{Action, OnMessage, Selector};
 use tanda_model::manage::work::{QueueScope, SampleRunning};
 use tanda_model::{
     Event, LeaseMode, LeaseOwner, QueueEvent, ReceivedDelivery, Request, Resumption, SettleItem,
-    SettleQueue, SettleResult, Settlement, SubId, SubRequest, SubscribeSpec,
+    SettleQueue, SettleResult, Settlement, SubId, SubRequest, SubscribeSpec, VhostId,
 };
 
 use crate::harness::{build, settle_batch};
@@ -225,4 +226,33 @@ fn a_lease_without_an_owner_expires_and_is_settled_by_its_attempt() {
     assert!(b.got().is_empty());
     assert_eq!(b.settle_named(owner(1, 1), 2, fail(Some(0))), NOT_LEASED);
     assert_eq!(b.settle_named(owner(1, 1), 1, fail(Some(0))), OK);
+}
+
+#[test]
+fn a_worker_hears_of_the_cancellation_of_its_own_deliveries_from_version_7() {
+    for (version, expected) in [(6, 0), (7, 1)] {
+        let mut b = Broker::with(queue("jobs"));
+        b.h.engine.conditions().set_cluster_version(version);
+        b.send(&jobs(["a", "b", "c"]));
+        let holder = b.resume(owner(1, 1), 1, &[]);
+        b.resume(owner(2, 1), 1, &[]);
+        for name in ["a", "c"] {
+            let request = OnMessage {
+                vhost: VhostId::DEFAULT,
+                name: "jobs".to_owned(),
+                selector: Selector::Id(b.id(name)),
+                action: Action::Cancel { force: true },
+            };
+            b.call(request).unwrap();
+        }
+        let is_notice = |it: &Event| matches!(it, Event::Queue(_, QueueEvent::Cancelled(_)));
+        let notices = Vec::from_iter(b.out.iter().filter(|it| is_notice(&it.event)));
+        assert_eq!(notices.len(), expected);
+        for it in notices {
+            assert!(
+                matches!(it.event, Event::Queue(token, QueueEvent::Cancelled(id))
+                if (it.conn, token, id) == (holder.conn, holder.token, b.id("a")))
+            );
+        }
+    }
 }

@@ -45,6 +45,8 @@ features! {
     OwnSchedules since 7,
     /// A batch can fail, and can be cancelled after its final job was stored.
     FailedJobBatches since 7,
+    /// The event `Cancelled` of a subscription.
+    CancelNotices since 7,
 }
 
 impl Feature {

@@ -125,6 +125,8 @@ pub enum QueueEvent {
     Delivery(DeliveryBatch),
     /// The broker ended a subscription.
     SubscriptionEnded(SubscriptionEnd),
+    /// A cancellation has removed a message that this [worker](crate::SubRequest::Resume) holds.
+    Cancelled(MessageId),
 }
 
 /// An event of a watch on a topic exchange.

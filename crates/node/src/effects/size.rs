@@ -27,6 +27,7 @@ pub fn event_bytes(event: &Event) -> usize {
             | QueueEvent::SubscribeFailed(_)
             | QueueEvent::Placed(_)
             | QueueEvent::Left(_)
+            | QueueEvent::Cancelled(_)
             | QueueEvent::SubscriptionEnded(_) => 0,
             QueueEvent::Routed(routed) => size_of_val(routed.as_slice()),
         },

@@ -77,6 +77,7 @@ fn name(released: (ConnId, Event)) -> String {
             format!("delivery {token}:{}", batch.items[0].id.0)
         }
         Event::Queue(token, QueueEvent::SubscriptionEnded(_)) => format!("ended {token}"),
+        Event::Queue(token, QueueEvent::Cancelled(_)) => format!("cancelled {token}"),
         Event::Queue(token, QueueEvent::Committed(..)) => format!("committed {token}"),
         Event::Queue(token, QueueEvent::Got(_)) => format!("got {token}"),
         Event::Queue(

@@ -160,6 +160,7 @@ impl Pieces {
                 QueueEvent::Subscribed(..)
                 | QueueEvent::SubscribeFailed(_)
                 | QueueEvent::Delivery(_)
+                | QueueEvent::Cancelled(_)
                 | QueueEvent::SubscriptionEnded(_)
                 | QueueEvent::Committed(..)
                 | QueueEvent::Got(_)

@@ -70,6 +70,8 @@ impl Open {
                 _,
                 QueueEvent::Routed(_) | QueueEvent::Placed(_) | QueueEvent::Left(_),
             ) => {}
+            // Only Fila has workers.
+            Event::Queue(_, QueueEvent::Cancelled(_)) => {}
             // These belong to Amaquet.
             Event::Kv { .. } | Event::Watch(..) => {}
         }

@@ -24,6 +24,7 @@ use super::unsent::Undelivered;
 use crate::convert::{fila_parts, keeps_content, to_fila};
 use std::sync::Arc;
 use tanda_model::GroupId;
+use tanda_wire::fila::control::CancelledPing;
 
 /// Target body size of a delivery frame; a single message may exceed it. It amortizes the frame
 /// overhead without delaying queued replies for long.
@@ -47,6 +48,7 @@ pub(super) fn on_event(link: &mut Link, event: Event) {
         Event::Queue(token, QueueEvent::SubscriptionEnded(reason)) => {
             subscription_ended(link, token, reason)
         }
+        Event::Queue(token, QueueEvent::Cancelled(id)) => cancelled(link, token, id),
         Event::Admin { token, reply } => {
             if let Some(entry) = link.pending.remove(token) {
                 replies::on_reply(link, &entry, &reply);
@@ -265,6 +267,18 @@ fn subscription_ended(link: &mut Link, token: u32, reason: SubscriptionEnd) {
             ),
         };
         link.outbound.error(entry.request_id, code, text, &[]);
+    }
+}
+
+fn cancelled(link: &mut Link, token: u32, id: MessageId) {
+    let entry = link.pending.entry(token);
+    if let Some(entry) = entry.filter(|it| matches!(it.kind, RequestKind::Subscribed)) {
+        let ping = CancelledPing {
+            marker: CancelledPing::MARKER,
+            subscription: entry.request_id,
+            message_id: id.to_bytes(),
+        };
+        link.outbound.body(link.timer.next_id(), &ping);
     }
 }
 

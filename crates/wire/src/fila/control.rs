@@ -38,11 +38,26 @@ wire_struct! {
         name: &'a str,
     }
 
+    /// A Tanda extension: the server's ping about a delivery that a cancellation has removed.
+    pub struct CancelledPing<'a>: Ping {
+        /// [`CancelledPing::MARKER`].
+        marker: &'a str,
+        /// The request ID of the `Consume`.
+        subscription: u32,
+        /// The message.
+        message_id: [u8; 16],
+    }
+
     /// Answers a ping with its request ID.
     pub struct Pong: Pong {}
 
     /// Announces a close after the pending responses.
     pub struct Disconnect: Disconnect {}
+}
+
+impl CancelledPing<'_> {
+    /// The first string of the body.
+    pub const MARKER: &'static str = "tanda:cancelled";
 }
 
 impl<'a> NamePing<'a> {

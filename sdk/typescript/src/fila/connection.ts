@@ -21,6 +21,7 @@ const DEFAULT_MAX_FRAME = 16 * 1024 * 1024;
 const REQUEST_ID_MAX = 0x7fff_ffff;
 /** The dialer limits the handshake. The time of the others grows with the size of the queue. */
 const UNTIMED: number[] = [Op.handshake, wire.moveQueueLeader.op, wire.redrive.op];
+const CANCELLED = encode(string, "tanda:cancelled");
 const HINTED_CONSUME = { ...wire.consume, reply: wire.hintedConsumeOk };
 
 interface Pending extends Omit<PromiseWithResolvers<unknown>, "promise"> {
@@ -31,6 +32,8 @@ interface Pending extends Omit<PromiseWithResolvers<unknown>, "promise"> {
 
 interface Listener {
   deliver(message: Leased): void;
+  /** A cancellation has removed a delivered message. */
+  revoke(id: string): void;
   end(error: TandaError): void;
 }
 
@@ -133,7 +136,7 @@ export class FilaConnection extends Connection {
   /** `resume` gets the number of deliveries that fit into the frame. */
   async consume(
     request: Decoded<typeof wire.consume.request>,
-    deliver: Listener["deliver"],
+    receiver: Omit<Listener, "end">,
     resume: (room: number) => Decoded<typeof wire.resumption>,
   ): Promise<Stream> {
     if (this.error) throw this.unsent(this.error);
@@ -144,7 +147,7 @@ export class FilaConnection extends Connection {
     const id = this.#nextId();
     const ended = Promise.withResolvers<TandaError | undefined>();
     // Deliveries can follow the reply before this function resumes.
-    this.#listeners.set(id, { deliver, end: ended.resolve });
+    this.#listeners.set(id, { ...receiver, end: ended.resolve });
     const stream: Stream = {
       ended: ended.promise,
       grant: (credit) => this.#send(Op.credit, id, encode(wire.credit, credit)),
@@ -183,6 +186,7 @@ export class FilaConnection extends Connection {
     if (!body) return;
     if (op === Op.ping) {
       if (!this.congested) this.#send(Op.pong, id);
+      this.#onPing(body);
     } else if (op === Op.disconnect) {
       this.#onDisconnect();
     } else if (op === Op.error) {
@@ -203,6 +207,12 @@ export class FilaConnection extends Connection {
       this.#takePending(id)?.reject(hadNoEffect ? this.unsent(error) : this.unanswered(error));
     }
     this.#endStreams(error);
+  }
+
+  #onPing(body: Uint8Array): void {
+    if (!CANCELLED.every((byte, index) => byte === body[index])) return;
+    const { subscription, id } = wire.cancelled.read(new Reader(body.subarray(CANCELLED.length)));
+    this.#listeners.get(subscription)?.revoke(id);
   }
 
   #onDisconnect(): void {

@@ -32,10 +32,7 @@ export interface WorkOptions extends Omit<SubscribeOptions, "prefetch"> {
   concurrency?: number;
   /** After this time, the worker aborts a handler's signal and nacks its message. Default: none. */
   timeoutMs?: number;
-  /**
-   * The longest time between renewals of a lease, and so until a handler learns that its message was
-   * cancelled. Default: 5,000.
-   */
+  /** The longest time between renewals of a lease. Default: 5,000. */
   renewIntervalMs?: number;
   /**
    * Receives the errors of handlers, leases and settlements, and the one that ends the worker.

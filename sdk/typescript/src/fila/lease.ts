@@ -26,6 +26,7 @@ export class Lease {
   // These are private, so that an application can serialize or clone a delivery.
   #name: DeliveryName | undefined;
   #forget: (() => void) | undefined;
+  #onRevoked: (() => void) | undefined;
 
   constructor(leasedAt: number, expiresAt: number) {
     this.grantedMs = expiresAt - leasedAt;
@@ -45,6 +46,17 @@ export class Lease {
   onListed(name: DeliveryName, forget: () => void): void {
     this.#name = name;
     this.#forget = forget;
+  }
+
+  whenRevoked(callback: (() => void) | undefined): void {
+    this.#onRevoked = callback;
+  }
+
+  /** A cancellation has removed the message. */
+  revoke(): void {
+    this.ended = true;
+    this.onGone();
+    this.#onRevoked?.();
   }
 
   /** Records the broker's answer that the lease no longer exists. */
@@ -92,6 +104,10 @@ export class LeaseTable {
     if (previous) previous.ended = true;
     this.#latest.set(key, lease);
     if (this.#latest.size >= this.#sweepSize) this.#sweep(areNamed);
+  }
+
+  get(id: string, queue: string): Lease | undefined {
+    return this.#latest.get(id + queue);
   }
 
   #sweep(areNamed: boolean): void {

@@ -113,6 +113,8 @@ export const handshake = call(
 export const ping = call(Op.ping, {}, {});
 /** The body of a ping that sets a property of the connection. Other brokers ignore it. */
 export const property = struct({ key: string, value: string });
+/** Follows the string `tanda:cancelled` in a ping of the broker. */
+export const cancelled = struct({ subscription: u32, id: uuid });
 export const credit = u32;
 export const error = struct({ errno: u8, message: string, metadata: headers });
 

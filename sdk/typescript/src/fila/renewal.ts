@@ -69,6 +69,7 @@ class Renewal {
     this.#leaseMs = renewalMs(delivery);
     this.#periodMs = Math.min(intervalMs, this.#leaseMs / 3);
     this.#stopInterval = intervals.start(this.#periodMs, () => this.#onTimer());
+    delivery.lease.whenRevoked(() => this.#check());
   }
 
   /** Does not wait for earlier renewals, because a blocked event loop reads no replies. */
@@ -79,6 +80,7 @@ class Renewal {
 
   stop(): void {
     this.#stopped = true;
+    this.#delivery.lease.whenRevoked(undefined);
     this.#stopInterval();
     clearTimeout(this.#retryTimer);
   }

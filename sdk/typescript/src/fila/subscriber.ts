@@ -99,7 +99,10 @@ export class Subscriber {
         let owner: Owner;
         const stream = await connection.consume(
           request,
-          (message) => this.#receive(message, owner, connection),
+          {
+            deliver: (message) => this.#receive(message, owner, connection),
+            revoke: (id) => this.#leases.table.get(id, queue)?.revoke(),
+          },
           (room) => {
             const resumption = this.#holdings.resume(room);
             owner = resumption.owner;

@@ -56,6 +56,7 @@ export class Batch {
 
   /** Sends one job through the middleware. */
   send(message: JobMessage, index: number): Promise<Sent> {
+    this.keys[index] = message.idempotencyKey;
     // Waiting for all jobs before the first send would block a middleware that limits concurrency.
     return this.#sender.send(message, undefined, (it) => {
       this.#admit(tenantIn(it));

@@ -198,6 +198,7 @@ impl Drain<'_> {
                     | QueueEvent::Routed(_)
                     | QueueEvent::Placed(_)
                     | QueueEvent::Left(_)
+                    | QueueEvent::Cancelled(_)
                     | QueueEvent::SubscribeFailed(_)
                     | QueueEvent::SubscriptionEnded(_),
                 )

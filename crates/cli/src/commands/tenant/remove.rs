@@ -285,7 +285,8 @@ impl Remover<'_> {
                     changed: true,
                 })) => {
                     let removed = self.report.of(queue);
-                    removed.batches += 1;
+                    // One cancellation can end several batches of its name.
+                    removed.batches = removed.batches.max(queue.batches);
                     removed.messages += batch.removed.saturating_sub(before.removed);
                 }
                 Ok(_) | Err(Failure::NotFound(_)) => {}

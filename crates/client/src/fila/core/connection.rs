@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use bytes::{Bytes, BytesMut};
 use tanda_wire::fila::consume::{CancelConsume, Credit};
-use tanda_wire::fila::control::{Disconnect, Handshake, HandshakeOk, NamePing, Ping, Pong};
+use tanda_wire::fila::control::{
+    CancelledPing, Disconnect, Handshake, HandshakeOk, NamePing, Ping, Pong,
+};
 use tanda_wire::fila::delivery::DeliveryBatch;
 use tanda_wire::fila::frame::{
     FrameHeader, MAX_FRAME_DEFAULT, effective_max_frame, write_body, write_frame_split,
@@ -350,7 +352,7 @@ impl<C> Connection<C> {
         let request_id = header.request_id;
         match header.opcode {
             Opcode::Delivery => self.on_delivery(request_id, body),
-            Opcode::Ping => self.write_control(request_id, &Pong {}),
+            Opcode::Ping => self.on_ping(request_id, &body),
             opcode if self.readiness.on_frame(opcode, request_id) => {}
             Opcode::Pong if self.token_login.on_reply(request_id.into()) => {}
             Opcode::Disconnect => {
@@ -362,6 +364,18 @@ impl<C> Connection<C> {
             opcode => self.on_answer(request_id, opcode, body),
         }
         Ok(())
+    }
+
+    fn on_ping(&mut self, request_id: u32, body: &[u8]) {
+        self.write_control(request_id, &Pong {});
+        if let Ok(ping) = CancelledPing::decode(body)
+            && ping.marker == CancelledPing::MARKER
+        {
+            self.events.push_back(Event::Cancelled {
+                request_id: ping.subscription,
+                message_id: ping.message_id,
+            });
+        }
     }
 
     fn on_accepted(&mut self, ok: HandshakeOk) {

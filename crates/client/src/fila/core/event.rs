@@ -41,6 +41,13 @@ pub enum Event<C> {
         /// The body.
         body: Bytes,
     },
+    /// A cancellation has removed a message that a subscription holds.
+    Cancelled {
+        /// The ID of its `Consume` request.
+        request_id: u32,
+        /// The message.
+        message_id: [u8; 16],
+    },
     /// A subscription ended without being cancelled.
     SubscriptionEnded {
         /// The ID of its `Consume` request.

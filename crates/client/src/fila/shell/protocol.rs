@@ -178,6 +178,10 @@ impl Protocol for Fila {
                 } => self
                     .subscribers
                     .on_delivery(connection, request_id, body, messages),
+                Event::Cancelled {
+                    request_id,
+                    message_id,
+                } => self.subscribers.on_cancelled(request_id, message_id),
                 Event::SubscriptionEnded {
                     request_id,
                     failure,

@@ -79,4 +79,8 @@ impl Subscriber {
         };
         self.feed.send(frame, messages)
     }
+
+    pub(super) fn on_cancelled(&self, message_id: [u8; 16]) {
+        self.leases.cancel(&self.feed.queue, message_id);
+    }
 }

@@ -90,6 +90,12 @@ impl Subscribers {
         }
     }
 
+    pub(super) fn on_cancelled(&mut self, request_id: u32, message_id: [u8; 16]) {
+        if let Some((_, subscriber)) = self.opened.find(request_id) {
+            subscriber.on_cancelled(message_id);
+        }
+    }
+
     /// A subscription that is not open gets its due credit when it is reopened.
     pub(super) fn grant(&mut self, connection: &mut Connection, id: SubscriptionId) {
         if let Some((request_id, subscriber)) = self.opened.get_open(id)

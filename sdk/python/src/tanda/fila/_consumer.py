@@ -65,8 +65,8 @@ class AsyncConsumer:
         handler's task, and sets the delivery's `cancel_cause`, in these cases:
 
         - `timeout`: The handler has run for `timeout` seconds. The worker nacks the message.
-        - `lease_lost`: A renewal, at most `renew_interval` after the last, found the lease ended
-          or the message cancelled.
+        - `lease_lost`: The message was cancelled, or a renewal found the lease ended. Renewals are
+          at most `renew_interval` apart.
         - `shutdown`: The worker or the client began to stop `grace` seconds ago. The worker renews
           the lease until the handler has ended, and then requeues the message.
 

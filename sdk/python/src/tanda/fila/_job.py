@@ -1,6 +1,7 @@
 """One run of a handler: its lease, its time limit and its settlement."""
 
 import asyncio
+import weakref
 from collections.abc import Coroutine
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -72,6 +73,8 @@ class Job:
         self._is_unique = plan.unique_header is not None and plan.unique_header in delivery.headers
         delivery._retries = plan.retries
         delivery._lease.is_of_worker = delivery._lease.is_persistent = True
+        delivery._lease.job = weakref.ref(self)
+        self._woken: asyncio.Future[None] | None = None
         self._context = context
         self._owner = owner
         self._loop = context.loop
@@ -115,6 +118,11 @@ class Job:
             self._completion.add_done_callback(self._on_finished)
             self._start_time_limit()
         return self._completion
+
+    def renew_now(self) -> None:
+        if self._woken:
+            resolve(self._woken, None)
+        self.supervise()
 
     def cancel(self, cause: CancelCause) -> None:
         # Only a shutdown interrupts the cleanup after an earlier cancellation.
@@ -244,7 +252,10 @@ class Job:
     async def _renew(self) -> None:
         """Extend the lease until the outcome is decided. Raise an error if the lease is lost."""
         while not self._decided.done():
-            await asyncio.wait([self._decided], timeout=self._renew_at - self._loop.time())
+            self._woken = self._loop.create_future()
+            delay = 0 if self.delivery._lease.is_answered else self._renew_at - self._loop.time()
+            either = self._decided, self._woken
+            await asyncio.wait(either, timeout=delay, return_when=asyncio.FIRST_COMPLETED)
             if self.delivery._settled:
                 await self._decided
             if not self._decided.done():

@@ -6,12 +6,17 @@ apply a late one to a later delivery.
 
 import weakref
 from time import monotonic, time
+from typing import Protocol
 
 from .._errors import ServerError
 from . import _wire as wire
 
 _MIN_SWEEP_SIZE = 1024
 _MAX_ABANDONED = 1024
+
+
+class Renewer(Protocol):
+    def renew_now(self) -> None: ...
 
 
 class Lease:
@@ -27,6 +32,7 @@ class Lease:
         "is_answered",
         "is_of_worker",
         "is_persistent",
+        "job",
         "nacked",
         "name",
     )
@@ -43,6 +49,7 @@ class Lease:
         self.is_answered = False
         """Whether the broker has reported that the lease has ended."""
         self.is_of_worker = False
+        self.job: weakref.ref[Renewer] | None = None
         self.is_persistent = False
         """Whether requests are repeated for as long as the lease may be held."""
         self.nacked = False
@@ -88,6 +95,13 @@ class LeaseTable:
         self._latest[message] = lease
         if len(self._latest) >= self._sweep_size:
             self._sweep()
+
+    def cancel(self, message: bytes) -> None:
+        """End the lease of a message that a cancellation has removed."""
+        if lease := self._latest.get(message):
+            lease.ended = lease.is_answered = True
+            if job := lease.job and lease.job():
+                job.renew_now()
 
     def unanswered(self) -> list[tuple[bytes, Lease]]:
         """Return the leases that the broker may still hold, oldest first."""

@@ -17,6 +17,7 @@ _VERSION = 1
 _CREDIT_FLOW_CONTROL = 1
 _HTTP_HINTS = 1 << 30
 _RESUME = 1 << 31
+_CANCELLED = wire.string("tanda:cancelled")
 _DRAIN_TIMEOUT = 5
 _DEFAULT_MAX_FRAME = 16 << 20
 _MAX_REQUEST_ID = 2**31 - 1
@@ -42,6 +43,7 @@ class Sink(Protocol):
     """Receives the frames of a subscription."""
 
     def _on_deliveries(self, body: Reader) -> None: ...
+    def _on_cancelled(self, message_id: bytes) -> None: ...
     def _on_interrupted(self, error: TandaError) -> None: ...
 
 
@@ -172,6 +174,10 @@ class FilaSession(Session[Reply]):
         if op == Op.PING:
             if self.link.writable.is_set():  # A peer that does not read must not fill the buffer.
                 self.send(Op.PONG, request_id)
+            if body.startswith(_CANCELLED):
+                reader = Reader(body.removeprefix(_CANCELLED))
+                if sink := self.sinks.get(reader.u32()):
+                    sink._on_cancelled(reader.take(16))
         elif op == Op.DISCONNECT:
             self._on_disconnect()
         elif op == Op.DELIVERY and request_id in self.sinks:

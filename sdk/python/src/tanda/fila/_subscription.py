@@ -253,6 +253,9 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
             else:
                 self._put(delivery)
 
+    def _on_cancelled(self, message_id: bytes) -> None:
+        self._leases.table.cancel(wire.string(self.queue) + message_id)
+
     def _on_interrupted(self, error: TandaError) -> None:
         self._interruption = error
         self._changed.set()

@@ -3,7 +3,9 @@
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::{BrowseError, Filter};
 use tanda_model::manage::messages::{RemovalProgress, RemovalStep, Reply};
-use tanda_model::{AdminReply, Content, LeaseMode, ReplyTo};
+use tanda_model::{
+    AdminReply, Content, Event, Feature, LeaseMode, MessageId, QueueEvent, ReplyTo, SubId,
+};
 
 use super::filter::Matcher;
 use super::scan::{Scan, WINDOW_MESSAGES};
@@ -205,24 +207,29 @@ pub(super) fn cancel(
     if slots.is_empty() {
         return;
     }
-    for slot in slots {
-        end_lease(core, index, *slot);
-    }
+    let workers = Vec::from_iter(slots.iter().filter_map(|it| end_lease(core, index, *it)));
     DedupKeys(core).cancel_messages(cx, index, slots, keys);
+    if core.config().supports(Feature::CancelNotices) {
+        for (sub, id) in workers {
+            let event = Event::Queue(sub.token, QueueEvent::Cancelled(id));
+            cx.emit(sub.conn, cx.journal.end(), event);
+        }
+    }
 }
 
-/// Ends the message's lease, if it has one.
-fn end_lease(core: &mut LeaderCore, index: QueueIndex, slot: Slot) {
+/// Ends the message's lease, if it has one. Returns the subscription of a worker that held it.
+fn end_lease(core: &mut LeaderCore, index: QueueIndex, slot: Slot) -> Option<(SubId, MessageId)> {
     let queue = core.store.queue_mut(index);
     let id = queue.entries.at(slot).id;
-    let Some(lease) = queue.end_lease(id).filter(|it| it.consumer != 0) else {
-        return;
-    };
+    let lease = queue.end_lease(id).filter(|it| it.consumer != 0)?;
     let consumers = &mut core.consumers;
     let holder = consumers.index_of(lease.consumer);
     let holder = holder.and_then(|it| consumers.at(it));
+    let worker = holder.filter(|it| it.is_live() && it.options.owner.is_some());
+    let worker = worker.map(|it| (it.sub, id));
     if holder.is_some_and(|it| it.options.lease == LeaseMode::Connection) {
         consumers.cancelled.insert(lease.consumer, id, lease.since);
     }
     core.flow().on_settled(lease.consumer, slot);
+    worker
 }
