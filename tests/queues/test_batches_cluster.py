@@ -16,9 +16,9 @@ from pika.adapters.blocking_connection import BlockingChannel
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 from pika.exceptions import AMQPError
 
-from broker import ADMIN_KEY
 from checks import HOUR_MS, until
 from client import Json
+from clients import FullBroker
 from cluster import Cluster
 
 BATCHES = 200
@@ -184,7 +184,7 @@ def test_a_follower_forwards_a_cancellation_and_a_failed_batch_survives_its_lead
     # Otherwise a renewal would find the cancellation.
     monkeypatch.setattr("tanda.fila._job.Job._renewal_delay", lambda _: 600)
     with ExitStack() as stack:
-        cluster = Cluster(tmp_path)
+        cluster = Cluster(tmp_path, node=FullBroker)
         stack.callback(cluster.remove)
         cluster.form()
         app = Application(cluster)
@@ -193,7 +193,7 @@ def test_a_follower_forwards_a_cancellation_and_a_failed_batch_survives_its_lead
         leader = cluster.leader("pages")
         follower = next(it for it in cluster.nodes if it is not leader)
         url = f"http://127.0.0.1:{follower.ports['http']}"
-        jobs = stack.enter_context(tanda.Jobs(url, api_key=ADMIN_KEY))
+        jobs = stack.enter_context(tanda.Jobs(url))
         running, is_repaired, assembled = [], Event(), []
 
         @jobs.define("page", queue="pages", attempts=1)

@@ -42,3 +42,18 @@ def test_keys_pauses_and_users_keep_their_meaning(start_broker, tmp_path, source
         assert clients.amqp.basic_get("new", True)[2] is None
         broker.tanda("tenant", "resume", "early")
         assert clients.amqp.basic_get("new", True)[2] == b"paused"
+
+
+@pytest.mark.parametrize("source", ["data", "backup"])
+def test_batches_keep_their_rule_and_their_replaced_jobs(start_broker, tmp_path, source):
+    unpack("batches-10", source, tmp_path)
+    broker = start_broker("--clock-trust-after-reboot=false")
+    with Clients(broker) as clients:
+        for name in ["early", "late"]:
+            batch = broker.api("GET", f"queues/{name}/batches/doc?fairness_key=acme")
+            assert (batch["state"], batch["failed"]) == ("failed", 1)
+            broker.tanda("redrive", name)
+            clients.expect(name, "part")
+            clients.expect("done", name)
+            clients.expect(f"{name}-debounced", "second")
+            clients.expect("done", f"{name}-debounced")

@@ -371,10 +371,8 @@ impl<C> Connection<C> {
         if let Ok(ping) = CancelledPing::decode(body)
             && ping.marker == CancelledPing::MARKER
         {
-            self.events.push_back(Event::Cancelled {
-                request_id: ping.subscription,
-                message_id: ping.message_id,
-            });
+            self.events
+                .push_back(Event::Cancelled(ping.subscription, ping.message_id));
         }
     }
 

@@ -41,13 +41,8 @@ pub enum Event<C> {
         /// The body.
         body: Bytes,
     },
-    /// A cancellation has removed a message that a subscription holds.
-    Cancelled {
-        /// The ID of its `Consume` request.
-        request_id: u32,
-        /// The message.
-        message_id: [u8; 16],
-    },
+    /// A cancellation has removed a held message. Has the ID of its `Consume`, and its own.
+    Cancelled(u32, [u8; 16]),
     /// A subscription ended without being cancelled.
     SubscriptionEnded {
         /// The ID of its `Consume` request.

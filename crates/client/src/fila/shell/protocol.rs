@@ -175,13 +175,8 @@ impl Protocol for Fila {
                     request_id,
                     messages,
                     body,
-                } => self
-                    .subscribers
-                    .on_delivery(connection, request_id, body, messages),
-                Event::Cancelled {
-                    request_id,
-                    message_id,
-                } => self.subscribers.on_cancelled(request_id, message_id),
+                } => (self.subscribers).on_delivery(connection, request_id, body, messages),
+                Event::Cancelled(consume, id) => self.subscribers.on_cancelled(consume, id),
                 Event::SubscriptionEnded {
                     request_id,
                     failure,

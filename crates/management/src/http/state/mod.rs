@@ -1,6 +1,7 @@
 //! The state that all handlers share.
 
 pub(crate) mod body_budget;
+pub(crate) mod browse;
 mod concurrency;
 pub(crate) mod refresh;
 pub(crate) mod sessions;

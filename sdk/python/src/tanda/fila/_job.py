@@ -75,6 +75,7 @@ class Job:
         delivery._lease.is_of_worker = delivery._lease.is_persistent = True
         delivery._lease.job = weakref.ref(self)
         self._woken: asyncio.Future[None] | None = None
+        self._is_removed = False
         self._context = context
         self._owner = owner
         self._loop = context.loop
@@ -119,7 +120,9 @@ class Job:
             self._start_time_limit()
         return self._completion
 
-    def renew_now(self) -> None:
+    def on_removed(self) -> None:
+        """Start a renewal, which finds the lease ended and cancels the handler."""
+        self._is_removed = True
         if self._woken:
             resolve(self._woken, None)
         self.supervise()
@@ -204,7 +207,10 @@ class Job:
             self._context.observer.on_finished(id(self))
 
     def _on_lost(self, error: BaseException) -> None:
-        self._context.log.warning("the broker may deliver %s again: %s", self, error)
+        if self._is_removed:
+            self._context.log.warning("a cancellation has removed %s", self)
+        else:
+            self._context.log.warning("the broker may deliver %s again: %s", self, error)
         self.cancel("lease_lost")
 
     def _start_time_limit(self) -> None:
@@ -253,7 +259,7 @@ class Job:
         """Extend the lease until the outcome is decided. Raise an error if the lease is lost."""
         while not self._decided.done():
             self._woken = self._loop.create_future()
-            delay = 0 if self.delivery._lease.is_answered else self._renew_at - self._loop.time()
+            delay = 0 if self._is_removed else self._renew_at - self._loop.time()
             either = self._decided, self._woken
             await asyncio.wait(either, timeout=delay, return_when=asyncio.FIRST_COMPLETED)
             if self.delivery._settled:

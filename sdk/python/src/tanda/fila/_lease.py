@@ -15,8 +15,8 @@ _MIN_SWEEP_SIZE = 1024
 _MAX_ABANDONED = 1024
 
 
-class Renewer(Protocol):
-    def renew_now(self) -> None: ...
+class Holder(Protocol):
+    def on_removed(self) -> None: ...
 
 
 class Lease:
@@ -49,7 +49,7 @@ class Lease:
         self.is_answered = False
         """Whether the broker has reported that the lease has ended."""
         self.is_of_worker = False
-        self.job: weakref.ref[Renewer] | None = None
+        self.job: weakref.ref[Holder] | None = None
         self.is_persistent = False
         """Whether requests are repeated for as long as the lease may be held."""
         self.nacked = False
@@ -101,7 +101,7 @@ class LeaseTable:
         if lease := self._latest.get(message):
             lease.ended = lease.is_answered = True
             if job := lease.job and lease.job():
-                job.renew_now()
+                job.on_removed()
 
     def unanswered(self) -> list[tuple[bytes, Lease]]:
         """Return the leases that the broker may still hold, oldest first."""

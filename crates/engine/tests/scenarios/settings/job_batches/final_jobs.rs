@@ -190,8 +190,7 @@ fn a_waiting_final_job_outlasts_a_purge_and_a_new_batch_of_its_name() {
     b.call(closing_empty("doc", "done")).unwrap();
     b.offer(member("a"));
     b.admin(build::purge_queue("jobs"));
-    b.cancel_batch().unwrap();
-    b.assert_lasting_progress("cancelled removed=1");
+    b.assert_lasting_progress("open removed=1");
     b.change("done", "max-length=null").unwrap();
     b.advance(RETRY_MS);
     assert_eq!(b.final_jobs(), "doc 0 0 0");

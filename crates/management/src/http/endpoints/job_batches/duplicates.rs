@@ -15,8 +15,8 @@ use tanda_model::{
 };
 
 use super::target::Target;
-use crate::http::endpoints::messages::{browse, browse_problem};
 use crate::http::protocol::Problem;
+use crate::http::state::browse::{browse, browse_problem};
 
 const PAGE_JOBS: usize = 1_000;
 

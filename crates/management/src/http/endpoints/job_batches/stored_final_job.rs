@@ -10,8 +10,8 @@ use tanda_model::{
 };
 
 use super::target::Target;
-use crate::http::endpoints::messages::{browse, browse_problem};
 use crate::http::protocol::Problem;
+use crate::http::state::browse::{browse, browse_problem};
 
 /// Returns whether a final job was removed. Its batch is then cancelled.
 pub(super) async fn cancel(target: &Target<'_>) -> Result<bool, Problem> {

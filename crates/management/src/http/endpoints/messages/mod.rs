@@ -15,7 +15,6 @@ mod targets;
 mod tasks;
 mod tenant_history;
 
-use std::sync::Arc;
 use tanda_text::counted;
 
 use axum::{
@@ -26,7 +25,7 @@ use serde::Deserialize;
 use tanda_api::event::{Event, EventKind};
 use tanda_api::message::{Get, Got};
 use tanda_model::{
-    AdminCall, Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId,
+    Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId,
     admin::admin_call,
     manage::{browse::BrowseError, messages::ForgettingPurge},
 };
@@ -35,6 +34,7 @@ use crate::http::auth::{AuthContext, scope};
 use crate::http::protocol::{EmptyAnswer, Problem};
 use crate::http::queries::{FORGET_KEY, forgets_keys, require_held_keys, vhosts};
 use crate::http::route_table::Routes;
+use crate::http::state::browse::{browse, browse_problem};
 use crate::http::state::{Api, ApiState};
 
 pub(super) fn routes(routes: &mut Routes) {
@@ -73,18 +73,6 @@ pub(super) fn routes(routes: &mut Routes) {
         tenant_history::routes(routes, queue);
     }
     single::of_tenant::routes(routes);
-}
-
-/// Sends a request that counts against the limit on concurrent peeks.
-pub(super) async fn browse<C>(state: &ApiState, request: C) -> Result<C::Reply, Problem>
-where
-    C: AdminCall<Reply: Send> + Send + 'static,
-{
-    let permit = Arc::clone(&state.browsing.peeks).acquire_owned().await;
-    let client = state.client.clone();
-    // The request runs to its end even if the client disconnects, so its permit does too.
-    let task = tokio::spawn(async move { (client.ask(request).await, drop(permit)).0 });
-    Ok(task.await.map_err(|_cancelled| Problem::stopped())??)
 }
 
 /// The path of a task or a message.
@@ -144,26 +132,6 @@ impl ReadableQueue {
 
     fn exclusive(&self) -> Problem {
         self.problem(BrowseError::Exclusive)
-    }
-}
-
-pub(super) fn browse_problem(queue: &str, error: BrowseError) -> Problem {
-    match error {
-        BrowseError::NotFound => Problem::queue_not_found(queue),
-        BrowseError::Exclusive => Problem::new(
-            StatusCode::BAD_REQUEST,
-            "queue_exclusive",
-            format!("the queue {queue:?} is exclusive to a connection"),
-            "only that connection can read or remove its messages",
-        ),
-        BrowseError::Storage => Problem::storage_full(),
-        BrowseError::Unavailable => Problem::unavailable(tanda_model::Outcome::Unknown),
-        BrowseError::Unreadable => Problem::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "unreadable",
-            format!("a part of the queue {queue:?} cannot be read from the disk"),
-            "GET /api/tanda/health names the cause; try again once the disk works",
-        ),
     }
 }
 
