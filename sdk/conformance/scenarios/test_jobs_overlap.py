@@ -28,6 +28,7 @@ def test_a_timed_out_job_keeps_its_lease_until_its_handler_returns(jobs, open_jo
     assert second.run()["attempt"] == 2
 
 
+@pytest.mark.except_sdk("rust")  # The worker drops the future of a cancelled handler.
 def test_a_successor_waits_for_a_handler_that_has_lost_its_lease(jobs, broker, name):
     jobs.define("scan", name, unique=True)
     handle = jobs.send("scan", track=True)["handle"]

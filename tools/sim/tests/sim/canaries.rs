@@ -186,6 +186,7 @@ const OF_OTHER_TESTS: &[Canary] = &[
     Canary::KeptBatches,
     Canary::KeptKeys,
     Canary::KeptPredecessors,
+    Canary::LenientCloses,
     Canary::LoweredCredit,
     Canary::MergedGroups,
     Canary::ResetWeights,
