@@ -243,9 +243,13 @@ def test_a_cancellation_removes_only_its_own_stored_final_job(
             ("other", "doc", "acme"),
         ]:
             then = {"queue": final, "payload": f"{queue} {batch} {key}"}
-            broker.api("POST", path(queue, "/close", batch, key), {"then": then, "allow_empty": True})
+            broker.api(
+                "POST", path(queue, "/close", batch, key), {"then": then, "allow_empty": True}
+            )
             shown = path(queue, "", batch, key)
-            until(lambda at=shown: broker.api("GET", at)["final_job"]["state"] == "stored", "stored")
+            until(
+                lambda at=shown: broker.api("GET", at)["final_job"]["state"] == "stored", "stored"
+            )
         for changed in True, False:
             cancelled = broker.api("POST", path("q", "/cancel", key="acme"))
             assert cancelled == having(state="cancelled", changed=changed)
@@ -260,7 +264,9 @@ def test_a_cancellation_removes_only_its_own_stored_final_job(
 def test_a_close_checks_more_duplicates_than_a_body_has_values(clients: Clients, name: str) -> None:
     create(clients, name)
     jobs = [fila.Message(name, "", headers=DOC, idempotency_key=str(it)) for it in range(17_000)]
-    duplicates = {str(it.id): str(key) for key, it in enumerate(clients.fila.producer.send_batch(jobs))}
+    duplicates = {
+        str(it.id): str(key) for key, it in enumerate(clients.fila.producer.send_batch(jobs))
+    }
     outside = clients.fila.producer.send(fila.Message(name, "", idempotency_key="outside"))
     for wrong, answer in [
         (duplicates | {str(outside.id): "outside"}, (409, "batch_duplicate")),
