@@ -136,7 +136,10 @@ async fn cancel(batches: &JobBatches<'_>, args: &CancelArgs, is_json: bool) -> R
             false => format!("cancel batch {name} of {queue}, and remove {jobs}"),
         };
         let action = match batch.final_job {
-            Some(_) => format!("{action}; its final job is for {final_job}"),
+            Some(_) => format!(
+                "{action}; its final job is for {final_job}, and would be removed unless it has \
+                 ended"
+            ),
             None => action,
         };
         return would(is_json, json!({"changed": false, "batch": batch}), &action);
@@ -149,7 +152,8 @@ async fn cancel(batches: &JobBatches<'_>, args: &CancelArgs, is_json: bool) -> R
     };
     let Some(change) = change else {
         return Err(Failure::Refused(format!(
-            "cannot {action}: it has already finished, and no final job waits or runs"
+            "cannot {action}: it has already finished; if its final job is still in its queue, use \
+             `tanda message cancel`"
         )));
     };
     let sentence = if !change.changed {
