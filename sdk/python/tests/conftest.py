@@ -2,6 +2,7 @@ import threading
 
 import pytest
 
+from tanda._log import flush_log
 from tanda.jobs._queues import Queues, QueueSettings
 from tanda.management._records import decode_record
 
@@ -16,6 +17,19 @@ def no_thread_is_left():
         if thread.name.startswith(unawaited):
             thread.join(30)
     assert threading.enumerate() == before
+
+
+@pytest.fixture
+def caplog(caplog, monkeypatch):
+    """Another thread writes the lines of an event loop, so each read waits for them."""
+    read = pytest.LogCaptureFixture.handler.fget
+
+    def handler(self):
+        flush_log()
+        return read(self)
+
+    monkeypatch.setattr(pytest.LogCaptureFixture, "handler", property(handler))
+    return caplog
 
 
 @pytest.fixture
