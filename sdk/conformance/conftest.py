@@ -11,6 +11,7 @@ from suite.certificates import Certificates
 from suite.clients import FILA_LISTENERS, FIRE_LISTENERS, Connector, Fila, Fire, Management
 from suite.cluster import Cluster
 from suite.driver import COMMANDS, WEBSOCKET_ONLY, Driver
+from suite.fake_jobs import FakeJobs
 from suite.fila_peer import FilaPeer
 from suite.fire_peer import FirePeer
 from suite.jobs import Jobs, url_of
@@ -38,6 +39,8 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "language" in metafunc.fixturenames:
         metafunc.parametrize("language", sorted({sdk.split("-")[0] for sdk in sdks}))
         return
+    if metafunc.definition.get_closest_marker("also_fake"):
+        metafunc.parametrize("is_fake", [False, True], ids=["broker", "fake"])
     exempt = [sdk for mark in metafunc.definition.iter_markers("except_sdk") for sdk in mark.args]
     cases = []
     for sdk in (it for it in sdks if it not in exempt):
@@ -187,19 +190,25 @@ def manage(connect: Connector, broker: Broker) -> Management:
 
 
 @pytest.fixture
+def is_fake() -> bool:
+    """The marker `also_fake` overrides this."""
+    return False
+
+
+@pytest.fixture
 def open_jobs(
-    connect: Connector, drivers: dict[str, Driver], certificates: Certificates
+    connect: Connector, drivers: dict[str, Driver], certificates: Certificates, is_fake: bool
 ) -> Iterator[Callable[..., Jobs]]:
     opened: list[Jobs] = []
 
     def open_one(url: str, sdk: str = connect.driver.sdk, **options: Any) -> Jobs:
         if sdk not in drivers or drivers[sdk].process.poll() is not None:
             drivers[sdk] = Driver(sdk, certificates)
-        opened.append(Jobs(drivers[sdk], url, **options))
+        opened.append((FakeJobs if is_fake else Jobs)(drivers[sdk], url, **options))
         return opened[-1]
 
     yield open_one
-    for reply in [it.call("close") for it in opened]:
+    for reply in [it.close() for it in opened]:
         reply.outcome()
     for it in opened:
         it.driver.events.clear()
@@ -209,6 +218,13 @@ def open_jobs(
 @pytest.fixture
 def jobs(open_jobs: Callable[..., Jobs], broker: Broker) -> Jobs:
     return open_jobs(url_of(broker))
+
+
+@pytest.fixture
+def other_language(request: pytest.FixtureRequest, sdk: str) -> str:
+    """The preceding one of the selected drivers that have named jobs."""
+    selected = [it for it in request.config.getoption("sdk") or COMMANDS if it not in WEBSOCKET_ONLY]
+    return selected[selected.index(sdk) - 1]
 
 
 @pytest.fixture

@@ -29,6 +29,7 @@ OTHERS = {
     "send_job_batch reads it": "GET batch-header",
     "named jobs read it": "GET job-settings",
     "test_fila_job_batches.py has them": "GET batches(/{batch})?|POST batches/{batch}/(close|cancel)",
+    "test_jobs_continuations.py has them": r"\w+ messages/{id}/(continuation(/close)?|part-results)",
     "RabbitMQ's API": "GET bindings|DELETE contents|POST get",
     "configuration": r"\w+ (settings|schedules).*",
     "monitoring": "GET (consumers|demand|explain|history|stats|times|messages|dead-letter(s|-targets))",

@@ -9,7 +9,6 @@ import pytest
 
 from suite.broker import API_KEY
 from suite.checks import LONG_MS, has, until
-from suite.driver import COMMANDS, WEBSOCKET_ONLY
 from suite.http_peer import http_peer
 from suite.jobs import url_of
 from suite.proxy import Proxy
@@ -58,6 +57,7 @@ def test_a_broker_without_the_route_of_the_settings_needs_an_upgrade(open_jobs, 
         assert "upgrade the broker" in jobs.try_send("a", priority=1).error()["message"]
 
 
+@pytest.mark.also_fake
 def test_an_idempotency_key_belongs_to_one_name_and_tenant(jobs, name):
     for job in ("a", "a:1", "é"):
         jobs.define(job, name)
@@ -72,6 +72,7 @@ def test_an_idempotency_key_belongs_to_one_name_and_tenant(jobs, name):
     has(message.ok()["headers"], **{"tanda-job": "é", "tanda-priority": "3"})
 
 
+@pytest.mark.also_fake
 def test_an_empty_idempotency_key_drops_no_job(jobs, name):
     jobs.define("a", name)
     for _ in range(2):
@@ -130,6 +131,7 @@ def test_the_error_of_an_oversized_job_has_its_size(open_jobs, small_body_broker
     assert re.search(r"300\D?\d{3} bytes", message), message
 
 
+@pytest.mark.also_fake
 def test_a_cancelled_job_can_be_sent_again_once_its_key_is_forgotten(jobs, name):
     jobs.define("a", name)
     for key, forget_key in [("kept", False), ("forgotten", True)]:
@@ -158,7 +160,8 @@ def test_of_unique_jobs_only_the_latest_runs_next(jobs, broker, name):
     worker.run()
 
 
-def test_a_batch_runs_its_final_job_and_a_schedule_stores_a_named_job(jobs, broker, name):
+@pytest.mark.also_fake
+def test_a_batch_runs_its_final_job(jobs, name):
     jobs.define("page", name)
     jobs.define("join", f"{name}-final")
     items, final = [{"text": "1"}, {"text": "2"}], {"name": "join", "args": {"text": "all"}}
@@ -168,6 +171,8 @@ def test_a_batch_runs_its_final_job_and_a_schedule_stores_a_named_job(jobs, brok
     expected = [("page", "1", "a"), ("page", "2", "a"), ("join", "all", "a")]
     assert [(it["name"], it["args"]["text"], it["tenant"]) for it in runs] == expected
 
+
+def test_a_schedule_stores_a_named_job(jobs, broker, name):
     jobs.define("report", f"{name}-new")
     jobs.call("schedule", name="report", schedule="s", cron="@yearly", args={"text": "y"}, tenant="a").ok()
     broker.api(f"tanda/queues/{name}-new/schedules/s/run", "POST", {})
@@ -186,7 +191,8 @@ def test_a_schedule_takes_a_spread_and_the_options_of_a_send(jobs, broker, name)
     has(message["headers"], **{"tanda-cost": "30", "tanda-ttl-ms": str(LONG_MS)})
 
 
-def test_a_handle_reports_the_state_of_its_job(jobs, broker, name):
+@pytest.mark.also_fake
+def test_a_handle_reports_the_state_of_its_job(jobs, broker, name, is_fake):
     jobs.define("a", name, former_names=["old"])
     jobs.define("b", name)
     done, failed, forced, cancelled = (jobs.send("a", it, tenant="t", track=True)["handle"] for it in "1234")
@@ -217,7 +223,8 @@ def test_a_handle_reports_the_state_of_its_job(jobs, broker, name):
         (cancelled, "cancelled"),
     ]:
         jobs.wait_for(handle, state)
-    broker.wait_for(f"{name}.dlq", depth=1)
+    if not is_fake:
+        broker.wait_for(f"{name}.dlq", depth=1)
     assert listed("failed") == [("2", "t")]
 
 
@@ -227,9 +234,8 @@ def test_a_queue_that_deduplicates_by_tenant_tracks_too(jobs, broker, name):
     assert jobs.state(jobs.send("a", tenant="t:é", track=True)["handle"]) == "waiting"
 
 
-def test_one_language_sends_and_another_runs(jobs, open_jobs, request, sdk, broker, name):
-    selected = [it for it in request.config.getoption("sdk") or COMMANDS if it not in WEBSOCKET_ONLY]
-    other = open_jobs(url_of(broker), sdk=selected[selected.index(sdk) - 1])
+def test_one_language_sends_and_another_runs(jobs, open_jobs, other_language, broker, name):
+    other = open_jobs(url_of(broker), sdk=other_language)
     for it in (jobs, other):
         it.define("é", name, unique=True)
     options = {
@@ -338,12 +344,15 @@ def test_the_upgrade_works_over_tls_and_refuses_a_wrong_key(open_jobs, broker, c
 def test_jobs_continue_after_a_failover(open_jobs, cluster, name):
     first, second, _ = cluster.nodes
     jobs = open_jobs(url_of(*cluster.nodes))
-    jobs.define("a", name)
+    jobs.define("a", name, returns=True)
     worker = jobs.start("a")
-    jobs.send("a", "before")
-    worker.run()
+    before = jobs.track("a", "before")
+    worker.run(result="kept")
     cluster.place(name, first)
     second.wait_for(name, depth=0, in_flight=0)
+    delayed = jobs.send("a", "delayed", delay_ms=LONG_MS, track=True)
+    watch = jobs.watch(delayed["handle"])
+    watch.wait_for(state="waiting")
     first.kill()
     sent = until(
         lambda: jobs.try_send("a", "after", idempotency_key="k", track=True).outcome().get("ok"), "a send"
@@ -353,3 +362,7 @@ def test_jobs_continue_after_a_failover(open_jobs, cluster, name):
         lambda: jobs.call("status", handle=sent["handle"]).outcome().get("ok") == {"state": "completed"},
         "done",
     )
+    has(jobs.result(before).ok(), result="kept")
+    second.api(f"tanda/queues/{name}/messages/{delayed['id']}/release", "POST")
+    worker.run(result="watched")
+    has(watch.end(), state="completed", result="watched")

@@ -35,26 +35,52 @@ def batch(jobs, name):
     return Batch(jobs, name)
 
 
+@pytest.mark.also_fake
 @pytest.mark.parametrize("always", [False, True])
 def test_a_failure_stops_the_final_job_unless_it_always_runs(batch, jobs, broker, always):
     batch.send(final=FINAL | {"always": always}).ok()
-    worker = jobs.start("page")
+    worker = jobs.start("page", "join")
     assert worker.run()["batch"] is None
     worker.run(error="unreadable", permanent=True)
     batch.wait_for("finished" if always else "failed")
     has(batch.counts(), total=2, pending=0, completed=1, failed=1)
-    broker.wait_for(batch.final_queue, depth=int(always))
     if always:
-        assert jobs.start("join").run()["batch"] == {"name": "doc", "completed": 1, "failed": 1, "removed": 0}
+        assert worker.run()["batch"] == {"name": "doc", "completed": 1, "failed": 1, "removed": 0}
+    worker.assert_done(broker)
 
 
-def test_a_cancellation_can_precede_the_queue_and_the_first_job(batch, broker, name):
+@pytest.mark.also_fake
+def test_a_cancellation_can_precede_the_queue_and_the_first_job(batch, jobs, broker):
     assert batch.counts() is None
     assert [batch.cancel(), batch.cancel()] == [True, False]
-    batch.send().ok()
+    assert "doc" in batch.send().error("batch_cancelled", retryable=False)["message"]
     has(batch.counts(), state="cancelled", removed=2)
-    for queue in name, batch.final_queue:
-        broker.wait_for(queue, depth=0)
+    jobs.start("page", "join").assert_done(broker)
+
+
+@pytest.mark.also_fake
+def test_a_blocked_name_fails_the_sending_job_without_a_retry(batch, jobs, broker, name):
+    jobs.define("split", name, attempts=5, backoff={"initial_ms": 1, "max_ms": 1})
+    batch.cancel()
+    handle = jobs.track("split", tenant="a")
+    worker = jobs.start("split", "page")
+    worker.run(send_batch={"name": "page", "batch": "doc", "tenant": "a", "items": ITEMS})
+    assert "doc" in jobs.result(handle).error("job_failed")["message"]
+    worker.assert_done(broker)
+
+
+@pytest.mark.also_fake
+@pytest.mark.parametrize("ended", [0, 1, 2], ids=["first", "last", "final"])
+def test_a_cancellation_ends_a_batch_while_a_job_runs(batch, jobs, broker, ended):
+    batch.send().ok()
+    worker = jobs.start("page", "join")
+    for _ in range(ended):
+        worker.run()
+    running = worker.next()
+    assert [batch.cancel(), batch.cancel()] == [True, False]
+    batch.wait_for("cancelled")
+    worker.finish(running)
+    worker.assert_done(broker)
 
 
 def test_a_cancellation_removes_a_stored_final_job_until_that_has_ended(batch, jobs, broker):
@@ -69,6 +95,7 @@ def test_a_cancellation_removes_a_stored_final_job_until_that_has_ended(batch, j
     assert not batch.call("cancel_batch", batch="done").ok()["cancelled"]
 
 
+@pytest.mark.also_fake
 def test_a_duplicate_needs_an_original_that_has_completed_or_is_in_the_batch(batch, jobs):
     original = jobs.send("page", tenant="a", idempotency_key="k/0", track=True)["handle"]
     assert "duplicate" in batch.send(keyed=True).error("http", "batch_duplicate")["message"]

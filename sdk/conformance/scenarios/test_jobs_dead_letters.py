@@ -89,10 +89,23 @@ def test_a_worker_that_may_not_create_the_source_names_it(open_jobs, broker, nam
     assert f'"{name}"' in message
 
 
-def test_a_list_has_the_error_of_each_failed_job(jobs, broker, name):
+@pytest.mark.also_fake
+def test_a_handler_of_the_dead_letter_queue_runs_a_failed_job(jobs, broker, name):
+    jobs.define("live", name)
+    jobs.define("dead", f"{name}.dlq", former_names=["live"])
+    jobs.send("live", "failing", tenant="a")
+    worker = jobs.start("live", "dead")
+    worker.run(error="invalid", permanent=True)
+    run = worker.run()
+    assert (run["name"], run["args"]["text"], run["tenant"]) == ("dead", "failing", "a")
+    worker.assert_done(broker)
+    assert not jobs.call("list", name="live", state="failed").ok().get("jobs")
+
+
+@pytest.mark.also_fake
+def test_a_list_has_the_error_of_each_failed_job(jobs, name):
     jobs.define("a", name)
     jobs.send("a")
     jobs.start("a").run(error="row 7 has no date", permanent=True)
-    broker.wait_for(f"{name}.dlq", depth=1)
-    [failed] = jobs.call("list", name="a", state="failed").ok()["jobs"]
+    [failed] = until(lambda: jobs.call("list", name="a", state="failed").ok().get("jobs"), "the job fails")
     assert "row 7 has no date" in failed["error"]

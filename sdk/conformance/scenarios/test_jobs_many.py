@@ -1,5 +1,7 @@
 """Named jobs: one call sends many, and says which were stored."""
 
+import pytest
+
 from suite.checks import has
 from suite.jobs import url_of
 
@@ -18,6 +20,7 @@ def waiting(jobs):
     return {it["id"]: it for it in jobs.call("list", name="a", state="waiting").ok()["jobs"]}
 
 
+@pytest.mark.also_fake
 def test_each_job_has_its_own_options_and_result(jobs, name):
     jobs.define("a", name)
     assert send_many(jobs, []) == []

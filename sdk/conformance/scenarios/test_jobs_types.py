@@ -5,6 +5,8 @@ import math
 import random
 import struct
 
+import pytest
+
 from suite.checks import until
 from suite.driver import COMMANDS, WEBSOCKET_ONLY
 from suite.jobs import url_of
@@ -75,6 +77,19 @@ def test_every_type_reaches_a_handler_in_every_language(jobs, open_jobs, request
             jobs.send(job, args=args)
             got = worker.run()["args"]
             assert {"optional": None} | got | {"real": float(got["real"])} == args, sdk
+
+
+@pytest.mark.also_fake
+def test_every_type_returns_as_a_result(jobs, open_jobs, other_language, broker, name, is_fake):
+    receiver = jobs if is_fake else open_jobs(url_of(broker), sdk=other_language)
+    for it in {jobs, receiver}:
+        it.define("echo", name, typed=True, returns=True)
+    worker = receiver.start("echo")
+    for args in USUAL, EMPTY, EXTREME, PRECISE:
+        handle = jobs.track("echo", args=args)
+        worker.run()
+        got = jobs.result(handle, name="echo").ok()["result"]
+        assert {"optional": None} | got | {"real": float(got["real"])} == args
 
 
 def test_a_large_integer_arrives_equal_or_its_job_does_not_run(jobs, fila, broker, name):

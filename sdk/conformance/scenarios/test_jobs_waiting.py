@@ -1,5 +1,7 @@
 """Named jobs: waiting for the final state of a tracked job."""
 
+import pytest
+
 from suite.checks import LONG_MS, has, now_ms, until
 from suite.jobs import url_of
 
@@ -8,7 +10,7 @@ def wait(jobs, handle, timeout_ms=LONG_MS):
     return jobs.call("wait", handle=handle, timeout_ms=timeout_ms)
 
 
-def test_a_wait_returns_the_final_state(jobs, name):
+def test_a_wait_returns_the_state_after_the_last_attempt(jobs, name):
     jobs.define("a", name, attempts=2, backoff={"initial_ms": 1, "max_ms": 1})
     completed, failed = (jobs.send("a", it, track=True)["handle"] for it in "12")
     cancelled = jobs.send("a", track=True, delay_ms=LONG_MS)["handle"]
@@ -28,6 +30,20 @@ def test_a_wait_returns_the_final_state(jobs, name):
     assert "nonsense" in wait(jobs, "nonsense").error()["message"]
 
 
+@pytest.mark.also_fake
+def test_a_wait_ends_with_its_job(jobs, name):
+    jobs.define("a", name)
+    handles = {state: jobs.track("a") for state in ("completed", "failed", "cancelled")}
+    waits = {state: wait(jobs, it) for state, it in handles.items()}
+    assert jobs.cancel(handles["cancelled"])
+    worker = jobs.start("a")
+    worker.run()
+    worker.run(error="for good", permanent=True)
+    for state, reply in waits.items():
+        has(reply.ok(), state=state, timed_out=False)
+
+
+@pytest.mark.also_fake
 def test_a_wait_says_that_its_time_has_passed(jobs, name):
     jobs.define("a", name)
     handle, began = jobs.send("a", track=True)["handle"], now_ms()
@@ -41,7 +57,7 @@ def test_a_wait_outlasts_an_outage(jobs, open_jobs, http_proxy, name):
     handle = jobs.send("a", track=True)["handle"]
     remote = open_jobs(url_of(http_proxy.port))
     waiting = wait(remote, handle)
-    until(lambda: http_proxy.accepted, "the wait polls")
+    until(lambda: http_proxy.accepted, "the wait connects")
     http_proxy.take_down()
     has(wait(remote, handle, 100).ok(), timed_out=True)
     waiting.assert_pending()

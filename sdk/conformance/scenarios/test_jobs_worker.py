@@ -108,6 +108,7 @@ def test_former_names_and_arguments_run_and_wrong_arguments_fail_for_good(jobs, 
     assert len(worker.runs()) == 1
 
 
+@pytest.mark.also_fake
 def test_a_child_job_inherits_the_tenant(jobs, name):
     jobs.define("parent", name)
     jobs.define("child", name)
