@@ -111,6 +111,10 @@ const KINDS = {
   ManagementError: "http",
   UnroutableError: "unroutable",
   NackedError: "nacked",
+  JobFailedError: "job_failed",
+  JobCancelledError: "job_cancelled",
+  NoResultError: "no_result",
+  BatchCancelledError: "batch_cancelled",
   ClosedError: "closed",
   ConnectionError: "closed",
 };

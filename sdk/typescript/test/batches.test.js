@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { defineJob } from "tanda-client";
+import { BatchCancelledError, defineJob } from "tanda-client";
 import { TestJobs } from "tanda-client/testing";
+import { isPermanent } from "../dist/esm/fila/failure.js";
 
 const page = defineJob("page");
 const join = defineJob("join");
@@ -42,7 +43,10 @@ test("a cancellation removes earlier and later jobs", async () => {
     assert.equal(await batch.counts(), undefined);
     if (sendsFirst) await send([1]);
     assert.deepEqual([await batch.cancel(), await batch.cancel()], [true, false]);
-    await send([1, 2]);
+    await assert.rejects(
+      send([1, 2]),
+      (it) => it instanceof BatchCancelledError && isPermanent(it),
+    );
     await drain();
     assert.deepEqual([(await batch.counts()).removed, joined], [2, []]);
   }

@@ -1,6 +1,6 @@
 // `make lint` compiles this file, and fails if the compiler accepts one of the marked mistakes.
 
-import { defineJob, type Jobs, type StandardSchema } from "../src/index.js";
+import { type DeadLetter, defineJob, type Jobs, type StandardSchema } from "../src/index.js";
 
 declare const jobs: Jobs;
 declare const schema: StandardSchema<{ at: string; width?: number }, { at: Date; width: number }>;
@@ -57,3 +57,25 @@ plot.handle(({ at, points, id }) => [Temporal.Instant.from(at), points[0]?.x, id
 plot.handle(({ at }) => at.epochMilliseconds);
 // @ts-expect-error Without a schema, an instance has no methods.
 plot.handle(({ points }) => points[0]?.distance());
+
+const count = defineJob<{ text: string }>("count").returns<number>();
+const stamp = defineJob("stamp").returns(schema);
+count.handle(async ({ text }, job) => (text ? text.length : job.delivery.postpone(1)));
+count.handle((it, job) => job.continueWith([count.entry(it)], stamp.entry({})));
+// @ts-expect-error The handler returns another type.
+count.handle(({ text }) => text);
+// @ts-expect-error An object is no continuation.
+count.handle(async () => ({}));
+stamp.handle(async (_, job) => {
+  (await Array.fromAsync(job.batch?.results(count) ?? [])) satisfies number[];
+  return { at: "2030" };
+});
+await jobs.send(count, { text: "a" });
+(await jobs.result("", { job: stamp, timeoutMs: 1 })).at satisfies Date;
+// @ts-expect-error A reader gets the definition's type.
+(await jobs.result("", { job: count, timeoutMs: 1 })) satisfies string;
+
+defineJob("split", { onDeadLetter: defineJob<DeadLetter>("alert") });
+defineJob("split", { onDeadLetter: defineJob<DeadLetter<{ upload: string }>>("alert") });
+// @ts-expect-error That job takes other arguments.
+defineJob("split", { onDeadLetter: notify });

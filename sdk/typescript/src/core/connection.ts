@@ -23,6 +23,8 @@ export interface Transport {
   readonly buffered: number;
   /** Sends whole frames, each with its length prefix. */
   write(frames: Uint8Array): void;
+  /** Lets the process exit while the socket is open. */
+  unref?(): void;
   close(): void;
 }
 

@@ -13,6 +13,7 @@ import { TokenLogin } from "./login.js";
 import type { ClientOptions, Status } from "./options.js";
 
 export const WAIT_MS_DEFAULT = 10_000;
+export const CONNECT_TIMEOUT_MS_DEFAULT = 10_000;
 const FAILURES_PER_REMINDER = 8;
 /** How long a broker that has announced its stop is expected back. */
 const RESTART_MS = 10_000;
@@ -47,7 +48,8 @@ export class Link<C extends Connection> {
     this.log = new Log(options.log);
     this.#login = options.token === undefined ? undefined : new TokenLogin(options.token, this);
     this.waitMs = integer("waitMs", options.waitMs ?? WAIT_MS_DEFAULT, 0);
-    this.connectTimeoutMs = integer("connectTimeoutMs", options.connectTimeoutMs ?? 10_000, 1);
+    const { connectTimeoutMs = CONNECT_TIMEOUT_MS_DEFAULT } = options;
+    this.connectTimeoutMs = integer("connectTimeoutMs", connectTimeoutMs, 1);
     const { requestTimeoutMs = 60_000, tcpKeepaliveMs = 30_000 } = options;
     this.requestTimeoutMs = integer("requestTimeoutMs", requestTimeoutMs, 1);
     this.tcpKeepaliveMs = integer("tcpKeepaliveMs", tcpKeepaliveMs, 0, TCP_KEEPALIVE_MS_MAX);

@@ -61,6 +61,7 @@ export function dialSocket(attempt: Attempt, options: SocketOptions, preamble = 
         return socket.writableLength;
       },
       write: (frames) => writer.write(frames),
+      unref: () => socket.unref(),
       close() {
         writer.flush();
         socket.destroy();

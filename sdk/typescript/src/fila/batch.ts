@@ -3,12 +3,19 @@ import type { Encoder } from "./codec.js";
 import type { FilaConnection } from "./connection.js";
 import { hasCode, invalidFrame, leaseLost, refusedItem } from "./errors.js";
 import type { Lease } from "./lease.js";
-import { type BatchCall, type BatchReply, deliveryName, encode } from "./protocol.js";
+import {
+  type BatchCall,
+  type BatchReply,
+  deliveryName,
+  encode,
+  NO_ATTACHMENT,
+} from "./protocol.js";
 
 /** An encoded item, and the call that awaits its result. */
 export interface Entry<Result> {
   queue: string;
   bytes: Uint8Array;
+  attachment: Uint8Array | undefined;
   repeatable: boolean;
   signal: AbortSignal | undefined;
   /** The item is sent only while this lease may be held. */
@@ -19,7 +26,7 @@ export interface Entry<Result> {
   reject(error: unknown): void;
 }
 
-const ITEMS: Encoder<Pick<Entry<unknown>, "bytes" | "lease">[]> = {
+const ITEMS: Encoder<Pick<Entry<unknown>, "bytes" | "attachment" | "lease">[]> = {
   write(output, entries = []) {
     output.uint(4, entries.length);
     for (const { bytes } of entries) output.bytes(bytes);
@@ -30,6 +37,8 @@ const NAMED_ITEMS: typeof ITEMS = {
   write(output, entries = [], field) {
     ITEMS.write(output, entries, field);
     for (const { lease } of entries) deliveryName.write(output, lease?.name, field);
+    if (!entries.some((it) => it.attachment)) return;
+    for (const { attachment = NO_ATTACHMENT } of entries) output.bytes(attachment);
   },
 };
 

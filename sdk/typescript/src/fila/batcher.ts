@@ -5,7 +5,14 @@ import type { Cluster } from "./cluster.js";
 import type { FilaConnection } from "./connection.js";
 import { hasCode } from "./errors.js";
 import type { Lease } from "./lease.js";
-import { type BatchCall, DELIVERY_NAME_BYTES, encode } from "./protocol.js";
+import {
+  type Attachment,
+  attachment,
+  type BatchCall,
+  DELIVERY_NAME_BYTES,
+  encode,
+  NO_ATTACHMENT,
+} from "./protocol.js";
 import { SendOrder } from "./send-order.js";
 
 // Within the lowest `limits.max_body` that a broker can have.
@@ -41,14 +48,27 @@ export class Batcher<Item extends { queue: string }, Result> {
     this.#order = keepsOrder ? new SendOrder(() => this.#release()) : undefined;
   }
 
-  add(item: Item, signal?: AbortSignal, lease?: Lease, onSent?: () => void): Promise<Result> {
+  add(
+    item: Item,
+    signal?: AbortSignal,
+    lease?: Lease,
+    onSent?: () => void,
+    attached?: Attachment,
+  ): Promise<Result> {
     const result = new Promise<Result>((resolve, reject) => {
       if (this.#closing) throw new ClosedError();
       // Encoding now confines an invalid value to its own item, and copies the payload.
-      const bytes = encode(this.#call.item, item);
-      const repeatable = this.#isRepeatable(item);
-      const { queue } = item;
-      this.#waiting.push({ queue, bytes, repeatable, signal, lease, onSent, resolve, reject });
+      this.#waiting.push({
+        bytes: encode(this.#call.item, item),
+        attachment: attached && encode(attachment, attached),
+        repeatable: this.#isRepeatable(item),
+        queue: item.queue,
+        signal,
+        lease,
+        onSent,
+        resolve,
+        reject,
+      });
       this.#startPumping();
     });
     return abortable(result, signal);
@@ -126,7 +146,7 @@ export class Batcher<Item extends { queue: string }, Result> {
         held++;
         continue;
       }
-      bytes += entry.bytes.length + (entry.lease ? DELIVERY_NAME_BYTES : 0);
+      bytes += sizeOf(entry);
       if (taken === room || (taken > 0 && bytes > BATCH_BYTES_MAX)) break;
       taken++;
       if (entry.signal?.aborted) continue;
@@ -141,7 +161,7 @@ export class Batcher<Item extends { queue: string }, Result> {
 
   #send(via: FilaConnection | undefined, entries: Entry<Result>[]): void {
     const items = entries.length;
-    const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
+    const bytes = entries.reduce((sum, entry) => sum + sizeOf(entry), 0);
     this.#itemsInFlight += items;
     this.#bytesInFlight += bytes;
     const batch = new Batch(this.#call, entries);
@@ -208,4 +228,8 @@ export class Batcher<Item extends { queue: string }, Result> {
       throw error;
     }
   }
+}
+
+function sizeOf({ bytes, lease, attachment = NO_ATTACHMENT }: Entry<never>): number {
+  return bytes.length + (lease ? DELIVERY_NAME_BYTES + attachment.length : 0);
 }

@@ -126,7 +126,10 @@ export class Delivery {
 
   /** Removes the message from its queue. */
   ack(): Promise<void> {
-    return this.#settle((onSent) => this.#leases.ack.add(this, undefined, this.lease, onSent));
+    const { lease } = this;
+    return this.#settle((onSent) =>
+      this.#leases.ack.add(this, undefined, lease, onSent, lease.result),
+    );
   }
 
   /**
@@ -207,9 +210,10 @@ export class Delivery {
     try {
       if (!this.mayBeHeld) throw leaseLost();
       const item = { queue: this.queue, id: this.id, byMs };
-      const result = await this.#leases.extend.add(item, undefined, this.lease, onSent);
+      const { lease } = this;
+      const result = await this.#leases.extend.add(item, undefined, lease, onSent, lease.progress);
       this.leaseExpiresAt = result.leaseExpiresAt;
-      this.lease.onExtended(sentAt, byMs, result.leaseExpiresAt);
+      lease.onExtended(sentAt, byMs, result.leaseExpiresAt);
       return result.leaseExpiresAt;
     } catch (error) {
       if (hasCode(error, "MessageNotFound") && !this.settled) {

@@ -16,6 +16,12 @@ export type Handler = (delivery: Delivery, signal: AbortSignal) => unknown;
 export interface Processor {
   /** Reading `source.signal` creates the signal, which is slow in Node. */
   handle(delivery: Delivery, source: { readonly signal: AbortSignal }): unknown;
+  /** Takes the result of `handle` before the ack. The time limit does not apply to its promise. */
+  complete?(
+    delivery: Delivery,
+    result: unknown,
+    source: { readonly signal: AbortSignal },
+  ): Promise<void> | void;
   /** Returns the delivery's own time limit, which overrides the worker's. */
   timeoutMs?(delivery: Delivery): number | undefined;
   /** Whether a handler that has timed out keeps the lease until it returns. */

@@ -46,6 +46,11 @@ export class Holdings {
     if (this.#entries.size >= this.#sweepSize) this.#sweep();
   }
 
+  /** Only the leader's memory has the progress, so a new leader needs it again. */
+  repeatProgress(): void {
+    for (const { lease } of this.#entries.values()) lease.sendProgress();
+  }
+
   #sweep(): void {
     const entries = [...this.#entries.values()];
     const givenUp = entries.filter(({ lease }) => !lease.held && !lease.settling);

@@ -138,21 +138,32 @@ export class Job {
     this.#delivery.setHandling(true);
     return new Promise((resolve, reject) => {
       this.#cancellation.onAbort(reject);
-      promiseOf(() => processor.handle(this.#delivery, this.#cancellation)).then(
-        (result) => {
-          this.#onHandlerEnd();
-          try {
-            resolve(checkResult(result));
-          } catch (error) {
-            reject(error);
-          }
-        },
-        (error) => {
-          this.#onHandlerEnd();
-          reject(error);
-        },
-      );
+      const succeed = () => {
+        this.#onHandlerEnd();
+        resolve();
+      };
+      const fail = (error: unknown) => {
+        this.#onHandlerEnd();
+        reject(error);
+      };
+      promiseOf(() => processor.handle(this.#delivery, this.#cancellation)).then((result) => {
+        let rest: Promise<void> | void;
+        try {
+          rest = this.#complete(result);
+        } catch (error) {
+          return fail(error);
+        }
+        if (rest) rest.then(succeed, fail);
+        else succeed();
+      }, fail);
     });
+  }
+
+  #complete(result: unknown): Promise<void> | void {
+    checkResult(result);
+    if (this.#cancellation.aborted) return;
+    this.#clearTimeLimit();
+    return this.#context.processor.complete?.(this.#delivery, result, this.#cancellation);
   }
 
   /** A handler holds its slot and its credit until now, even if it has ignored its signal. */

@@ -2,9 +2,14 @@
 // message, so the broker could apply a late one to a later delivery.
 
 import { setImmediate } from "node:timers";
-import type { DeliveryName } from "./protocol.js";
+import type { Attachment, DeliveryName } from "./protocol.js";
 
 const SWEEP_SIZE_MIN = 1024;
+
+export interface LeaseObserver {
+  onRevoked(): void;
+  onProgress(): void;
+}
 
 /** What the client knows about the lease of one delivery. */
 export class Lease {
@@ -19,6 +24,10 @@ export class Lease {
   nacked = false;
   /** Whether a settlement awaits its answer. */
   settling = false;
+  /** What the ack carries. */
+  result: Attachment | undefined;
+  /** What each renewal carries. */
+  progress: Attachment | undefined;
 
   readonly #offset: number;
   /** The end that the latest renewal asked for, until the client could have read the reply. */
@@ -26,7 +35,7 @@ export class Lease {
   // These are private, so that an application can serialize or clone a delivery.
   #name: DeliveryName | undefined;
   #forget: (() => void) | undefined;
-  #onRevoked: (() => void) | undefined;
+  #observer: LeaseObserver | undefined;
 
   constructor(leasedAt: number, expiresAt: number) {
     this.grantedMs = expiresAt - leasedAt;
@@ -48,15 +57,21 @@ export class Lease {
     this.#forget = forget;
   }
 
-  whenRevoked(callback: (() => void) | undefined): void {
-    this.#onRevoked = callback;
+  observe(observer: LeaseObserver | undefined): void {
+    this.#observer = observer;
+  }
+
+  /** Has the progress sent. Without an argument, it repeats the latest one, if there is any. */
+  sendProgress(progress = this.progress): void {
+    this.progress = progress;
+    if (progress) this.#observer?.onProgress();
   }
 
   /** A cancellation has removed the message. */
   revoke(): void {
     this.ended = true;
     this.onGone();
-    this.#onRevoked?.();
+    this.#observer?.onRevoked();
   }
 
   /** Records the broker's answer that the lease no longer exists. */

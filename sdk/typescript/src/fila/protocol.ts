@@ -174,6 +174,11 @@ export const deliveryName = struct({ ...owner, ...counts });
 export type DeliveryName = Decoded<typeof deliveryName>;
 export const DELIVERY_NAME_BYTES = 20;
 
+/** A result or progress. One for each item may follow the names in an `Ack` or `ExtendLease`. */
+export const attachment = struct({ kind: choice("none", "json", "problem"), text });
+export type Attachment = Decoded<typeof attachment>;
+export const NO_ATTACHMENT = Uint8Array.of(0);
+
 const lease = { queue: string, id: uuid };
 const settled = { results: list(4, struct({ errno: u8 })) };
 export const ack = batch(0x17, struct(lease), settled);

@@ -4,11 +4,13 @@ import type { Intervals } from "../core/intervals.js";
 import { List } from "../core/list.js";
 import type { Delivery } from "./delivery.js";
 import { isTransient, leaseLost } from "./errors.js";
+import type { LeaseObserver } from "./lease.js";
 
 /** The delay before a worker repeats a renewal or a settlement. */
 export const RETRY_MS = 100;
 const LEASE_MS_MIN = 30;
 const SWEEP_INTERVAL_MS = 10;
+const PROGRESS_INTERVAL_MS = 100;
 
 /** Renews the leases of all workers of a client. */
 export class Renewals {
@@ -47,13 +49,15 @@ export function renewalMs({ lease }: Delivery): number {
   return Math.min(Math.max(lease.grantedMs, LEASE_MS_MIN), TIMER_MS_MAX);
 }
 
-class Renewal {
+class Renewal implements LeaseObserver {
   readonly #delivery: Delivery;
   readonly #onLost: (error: unknown) => void;
   readonly #leaseMs: number;
   readonly #periodMs: number;
   readonly #stopInterval: () => void;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
+  #progressTimer: ReturnType<typeof setTimeout> | undefined;
+  #progressDueAt = 0;
   #checkedAt = performance.now();
   #unanswered = 0;
   #stopped = false;
@@ -69,7 +73,26 @@ class Renewal {
     this.#leaseMs = renewalMs(delivery);
     this.#periodMs = Math.min(intervalMs, this.#leaseMs / 3);
     this.#stopInterval = intervals.start(this.#periodMs, () => this.#onTimer());
-    delivery.lease.whenRevoked(() => this.#check());
+    delivery.lease.observe(this);
+  }
+
+  onRevoked(): void {
+    this.#check();
+  }
+
+  onProgress(): void {
+    const now = performance.now();
+    if (now < this.#progressDueAt) {
+      this.#progressTimer ??= setTimeout(() => {
+        this.#progressTimer = undefined;
+        this.onProgress();
+      }, this.#progressDueAt - now);
+      return;
+    }
+    clearTimeout(this.#progressTimer);
+    this.#progressTimer = undefined;
+    this.#progressDueAt = now + PROGRESS_INTERVAL_MS;
+    if (this.#check()) void this.#renew();
   }
 
   /** Does not wait for earlier renewals, because a blocked event loop reads no replies. */
@@ -80,8 +103,9 @@ class Renewal {
 
   stop(): void {
     this.#stopped = true;
-    this.#delivery.lease.whenRevoked(undefined);
+    this.#delivery.lease.observe(undefined);
     this.#stopInterval();
+    clearTimeout(this.#progressTimer);
     clearTimeout(this.#retryTimer);
   }
 

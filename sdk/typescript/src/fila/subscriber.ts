@@ -112,6 +112,7 @@ export class Subscriber {
         this.#stream = stream;
         this.#connection = connection;
         this.#cluster.setLeader(queue, connection);
+        this.#holdings.repeatProgress();
         inbox.attach(stream.grant);
         if (inbox.ended) await stream.cancel();
         else if (stream.leaderAddr) void this.#move(stream, stream.leaderAddr, connection);

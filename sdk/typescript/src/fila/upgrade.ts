@@ -1,4 +1,4 @@
-// Reaches Fila through an HTTP listener. See "Upgrades" in docs/reference/http-api.md.
+// Reaches another protocol through an HTTP listener. See "Upgrades" in docs/reference/http-api.md.
 
 import { Buffer } from "node:buffer";
 import { noop } from "../core/async.js";
@@ -15,6 +15,8 @@ const ADVICE = "pass the Fila listener's address in the option addresses";
 const PROXY_ADVICE = `a proxy may pass only WebSocket upgrades, so ${ADVICE}`;
 
 export interface Upgrade {
+  /** Default: `fila`. */
+  protocol?: string;
   /** The path of the route, with its query. */
   path: string;
   authorization?: string;
@@ -35,7 +37,7 @@ export function dialUpgrade(
     `GET ${upgrade.path} HTTP/1.1`,
     `Host: ${hostHeader(attempt.address, socket.secure !== undefined)}`,
     "Connection: upgrade",
-    "Upgrade: fila",
+    `Upgrade: ${upgrade.protocol ?? "fila"}`,
     ...(authorization ? [`Authorization: ${authorization}`] : []),
   ];
   const dial = dialSocket(attempt, socket, `${request.join("\r\n")}\r\n\r\n`);

@@ -7,7 +7,7 @@ import { type Container, isContainer } from "./path.js";
 import type { StandardSchema } from "./schema.js";
 
 /** A promise only with an asynchronous schema, because each promise costs CPU time. */
-type Eventually<T> = T | Promise<T>;
+export type Eventually<T> = T | Promise<T>;
 
 /** A payload, and the arguments that its handler will get. */
 export interface Encoded<Args> {

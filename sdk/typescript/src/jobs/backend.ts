@@ -5,15 +5,10 @@ import type { Runnable } from "../fila/run.js";
 import type { Management } from "../management/client.js";
 import type { JobBatch } from "../management/model.js";
 import type { Batch, BatchId } from "./batch.js";
+import type { ContinuationStore } from "./continuation.js";
 import type { Dispatcher } from "./dispatcher.js";
-import type { Reference } from "./keys.js";
-import type {
-  CancelJobOptions,
-  JobMessage,
-  JobStatus,
-  JobWorkerOptions,
-  QueueLimits,
-} from "./model.js";
+import type { JobMessage, JobWorkerOptions, QueueLimits } from "./model.js";
+import type { ReportStore } from "./report.js";
 import type { Change, ScheduledJob } from "./schedules.js";
 
 export interface StoredJob {
@@ -32,9 +27,9 @@ export interface ExistingSchedule {
 /** Where `Jobs` keeps its jobs: in a broker, or in memory for tests. */
 export interface Backend {
   readonly management: Management;
+  readonly reports: ReportStore;
+  readonly continuations: ContinuationStore;
   readonly lookup: {
-    status(job: Reference, signal?: AbortSignal): Promise<JobStatus>;
-    cancel(job: Reference, options: CancelJobOptions): Promise<boolean>;
     list(queue: string, name: string, state: "waiting" | "failed"): AsyncIterable<StoredJob>;
   };
   /** What the application has declared, by queue. */
@@ -42,7 +37,8 @@ export interface Backend {
   applyLimits(): Promise<void>;
   client(): Promise<FilaClient>;
   send(message: JobMessage, signal?: AbortSignal): Promise<Sent>;
-  sendBatch(batch: Batch): Promise<void>;
+  /** Returns the state of the batch after its close. */
+  sendBatch(batch: Batch): Promise<JobBatch["state"]>;
   batchCounts(batch: BatchId): Promise<JobBatch | undefined>;
   cancelBatch(batch: BatchId): Promise<boolean>;
   schedule(change: Change): Promise<void>;

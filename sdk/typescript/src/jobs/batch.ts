@@ -1,3 +1,5 @@
+import { TandaError } from "../core/errors.js";
+import { permanent } from "../fila/failure.js";
 import type { Sent } from "../fila/model.js";
 import type { JobMessage } from "./model.js";
 import { describeTenant, tenantIn, withTenant } from "./scope.js";
@@ -18,6 +20,17 @@ export interface BatchId {
   queue: string;
   name: string;
   tenant: string;
+}
+
+/** A cancellation has blocked a batch's name. A handler that throws this error is not retried. */
+export class BatchCancelledError extends TandaError {
+  override name = "BatchCancelledError";
+
+  /** @internal */
+  constructor(batch: string) {
+    super(`the batch "${batch}" is cancelled, so its jobs were removed; use another name`);
+    permanent(this);
+  }
 }
 
 /**

@@ -15,6 +15,8 @@ import { closeIfComplete, tally, toJobs } from "../management/job-batches.js";
 import type { JobBatch } from "../management/model.js";
 import type { Backend, ExistingSchedule } from "./backend.js";
 import type { Batch, BatchId } from "./batch.js";
+import { BrokerContinuations } from "./broker-continuations.js";
+import { BrokerReports } from "./broker-reports.js";
 import type { Dispatcher } from "./dispatcher.js";
 import { Endpoint } from "./endpoint.js";
 import { Lookup } from "./lookup.js";
@@ -28,6 +30,8 @@ import { WorkerGroup } from "./worker-group.js";
 export class Broker implements Backend {
   readonly management: Management;
   readonly lookup: Lookup;
+  readonly reports: BrokerReports;
+  readonly continuations: BrokerContinuations;
 
   readonly limits = new Map<string, QueueLimits>();
 
@@ -52,6 +56,10 @@ export class Broker implements Backend {
     this.#onStatus = options.onStatus;
     this.management = new Management(this.#endpoint, { vhost: options.vhost, log: options.log });
     this.lookup = new Lookup(this.#endpoint, this.management, this.#queues);
+    this.reports = new BrokerReports(this.#endpoint, this.lookup, this.#closed.signal);
+    this.continuations = new BrokerContinuations(this.#endpoint, this.#queues, (queues) =>
+      this.#ensureQueues(queues),
+    );
   }
 
   applyLimits(): Promise<void> {
@@ -94,17 +102,15 @@ export class Broker implements Backend {
     return abortable(this.#queues.creating(message.queue, send, deadline), signal);
   }
 
-  async sendBatch(batch: Batch): Promise<void> {
+  async sendBatch(batch: Batch): Promise<JobBatch["state"]> {
     const { queue, name, messages } = batch;
     const { management } = this;
     const queues = this.#queues;
     // A batch with an invalid name could not be closed.
     nameSegment(name);
-    const deadline = new SendDeadline(this.#waitMs, this.#closed.signal);
-    // The cache may have a queue that was deleted since.
-    for (const it of new Set([queue, batch.final?.queue ?? queue])) {
-      await queues.creating(it, () => deadline.run(() => queues.read(it)), deadline);
-    }
+    await this.#ensureQueues([queue, batch.final?.queue ?? queue]);
+    // An older broker would run the final job after a failure.
+    if (batch.final && !batch.always) await queues.require(queue, ["has_reports"]);
     const { batch_header: header } = await queues.require(queue, ["batch_header"]);
     // A final job that its queue refuses must fail the call before any job is stored.
     await this.#finalJob(batch);
@@ -116,7 +122,8 @@ export class Broker implements Backend {
       const closing = { finalJob: await this.#finalJob(batch), allowEmpty: jobs.length === 0 };
       return management.closeJobBatch(queue, name, { ...owner, ...closing, duplicates });
     };
-    await closeIfComplete(stored, () => management.jobBatch(queue, name, owner), close);
+    const read = () => management.jobBatch(queue, name, owner);
+    return (await closeIfComplete(stored, read, close)).state;
   }
 
   batchCounts({ queue, name, tenant }: BatchId): Promise<JobBatch | undefined> {
@@ -188,6 +195,15 @@ export class Broker implements Backend {
     this.#closed.abort(new ClosedError());
     this.#endpoint.close();
     await this.#client?.then((client) => client.close({ timeoutMs }), noop);
+  }
+
+  /** Reads the settings afresh, because the cache may have a queue that was deleted since. */
+  async #ensureQueues(names: string[]): Promise<void> {
+    const queues = this.#queues;
+    const deadline = new SendDeadline(this.#waitMs, this.#closed.signal);
+    for (const it of new Set(names)) {
+      await queues.creating(it, () => deadline.run(() => queues.read(it)), deadline);
+    }
   }
 
   async #prepareAndSend(message: JobMessage, deadline: SendDeadline, signal?: AbortSignal) {

@@ -5,16 +5,20 @@ import type { Delivery } from "../fila/delivery.js";
 import { isPermanent, PermanentError } from "../fila/failure.js";
 import { checkResult, type Processor } from "../fila/handler.js";
 import { JOB_HEADER } from "../fila/message.js";
+import { andThen } from "./arguments.js";
+import { Continuation, type Continuations } from "./continuation.js";
 import { currentTenant } from "./definition.js";
-import type { Job, JobHandler, Middleware } from "./model.js";
+import { CONTINUED_HEADER, TRACK_HEADER } from "./headers.js";
+import type { JobHandler, Middleware } from "./model.js";
 import type { JobSettings } from "./queues.js";
+import { Run, type SignalSource } from "./run.js";
 
 const UNKNOWN_DELAY_MS = 10_000;
 const OVERLAP_DELAY_MS = 1000;
 /** Tells the broker that the worker limits the attempts. */
 const RETRY_PREFIX = "tanda:retry:";
-
-type SignalSource = { readonly signal: AbortSignal };
+/** The outcome of a parent whose earlier attempt has closed its continuation. */
+const CONTINUED = Symbol();
 
 /** Runs the jobs of one queue by their names, and applies the retry rules of their definitions. */
 export class Dispatcher implements Processor {
@@ -23,6 +27,7 @@ export class Dispatcher implements Processor {
   readonly #handlers = new Map<string | undefined, JobHandler>();
   readonly #middleware: Middleware[];
   readonly #log: Log;
+  readonly #continuations: Continuations;
   /** The keys of the unique jobs whose handlers have not returned. */
   readonly #runningKeys = new Set<string>();
   #settings: () => JobSettings | undefined = () => undefined;
@@ -32,12 +37,13 @@ export class Dispatcher implements Processor {
     handlers: readonly JobHandler[],
     middleware: readonly Middleware[],
     log: Log,
+    continuations: Continuations,
   ): Dispatcher[] {
     if (!handlers.every((it) => it?.definition)) {
       throw new TypeError("a handler has no definition; pass the result of job.handle(function)");
     }
     const queues = new Set(handlers.map((it) => it.definition.queue));
-    return Array.from(queues, (queue) => new Dispatcher(queue, handlers, middleware, log));
+    return Array.from(queues, (it) => new Dispatcher(it, handlers, middleware, log, continuations));
   }
 
   private constructor(
@@ -45,10 +51,12 @@ export class Dispatcher implements Processor {
     handlers: readonly JobHandler[],
     middleware: readonly Middleware[],
     log: Log,
+    continuations: Continuations,
   ) {
     this.queue = queue;
     this.#middleware = middleware.filter((it) => it.run);
     this.#log = log;
+    this.#continuations = continuations;
     for (const handler of handlers.filter((it) => it.definition.queue === queue)) {
       for (const name of handler.definition.names) {
         if (this.has(name)) throw new TypeError(`the job "${name}" has two handlers; remove one`);
@@ -72,19 +80,21 @@ export class Dispatcher implements Processor {
   }
 
   handle(delivery: Delivery, source: SignalSource): unknown {
-    const handler = this.#handlers.get(delivery.headers[JOB_HEADER]);
-    if (!handler) return this.#postponeUnknown(delivery);
-    const { name, options } = handler.definition;
-    const { attempts = Infinity } = options;
-    if (delivery.attempt > attempts) {
-      throw new PermanentError(`the job "${name}" has used all its attempts (${attempts})`);
-    }
-    const queueLimit = this.#settings()?.max_attempts ?? Infinity;
-    const limit = this.#overridesQueue(attempts) ? attempts : Math.min(attempts, queueLimit);
-    const job = new Run(name, delivery, limit, source);
-    const run = () => currentTenant.run(job.tenant, () => this.#run(handler, job, 0));
-    const key = this.#uniqueKey(delivery);
-    return key === undefined ? run() : this.#runAlone(key, delivery, run);
+    if (!(CONTINUED_HEADER in delivery.headers)) return this.#start(delivery, source);
+    return this.#continuations.store
+      .isClosed(delivery, source.signal)
+      .then((isClosed) => (isClosed ? CONTINUED : this.#start(delivery, source)));
+  }
+
+  complete(delivery: Delivery, returned: unknown, source: SignalSource): Promise<void> | void {
+    const { settled, headers, lease } = delivery;
+    if (settled || returned === CONTINUED) return;
+    if (returned instanceof Continuation) return returned.send(source.signal);
+    const handler = TRACK_HEADER in headers && this.#handlers.get(headers[JOB_HEADER]);
+    if (!handler) return;
+    return andThen(handler.definition.results.encode(returned), (result) => {
+      lease.result = result;
+    });
   }
 
   isUnique(delivery: Delivery): boolean {
@@ -104,6 +114,22 @@ export class Dispatcher implements Processor {
     // With an initial delay of 0, an infinite power would give NaN.
     const delayMs = backoff(Math.min(delivery.attempt - 1, 64), delays.initialMs, delays.maxMs);
     return delivery.nack(reason, { retryAfterMs: delayMs * (1 - Math.random() / 2) });
+  }
+
+  #start(delivery: Delivery, source: SignalSource): unknown {
+    const handler = this.#handlers.get(delivery.headers[JOB_HEADER]);
+    if (!handler) return this.#postponeUnknown(delivery);
+    const { name, options } = handler.definition;
+    const { attempts = Infinity } = options;
+    if (delivery.attempt > attempts) {
+      throw new PermanentError(`the job "${name}" has used all its attempts (${attempts})`);
+    }
+    const queueLimit = this.#settings()?.max_attempts ?? Infinity;
+    const limit = this.#overridesQueue(attempts) ? attempts : Math.min(attempts, queueLimit);
+    const job = new Run(name, delivery, limit, source, this.#continuations);
+    const run = () => currentTenant.run(job.tenant, () => this.#run(handler, job, 0));
+    const key = this.#uniqueKey(delivery);
+    return key === undefined ? run() : this.#runAlone(key, delivery, run);
   }
 
   /** Whether a definition's attempts exceed a default `max-attempts`, and so replace it. */
@@ -131,11 +157,19 @@ export class Dispatcher implements Processor {
     }
   }
 
-  #run(handler: JobHandler, job: Job, depth: number): unknown {
+  /** Returns the handler's return value, which no middleware sees. */
+  #run(handler: JobHandler, job: Run, depth: number): unknown {
     const middleware = this.#middleware[depth];
     if (!middleware) return handler.run(job, (reason) => this.#postpone(job.delivery, reason));
-    const next = async () => checkResult(await this.#run(handler, job, depth + 1));
-    return middleware.run?.(job, next);
+    let returned: unknown;
+    const next = async () => {
+      returned = await this.#run(handler, job, depth + 1);
+      checkResult(returned);
+    };
+    return Promise.resolve(middleware.run?.(job, next)).then((own) => {
+      checkResult(own);
+      return returned;
+    });
   }
 
   #postponeUnknown(delivery: Delivery): Promise<void> {
@@ -150,44 +184,5 @@ export class Dispatcher implements Processor {
   #postpone(delivery: Delivery, reason: string): Promise<void> {
     this.#log.write("a job is postponed", `queue "${this.queue}", message ${delivery.id}`, reason);
     return delivery.postpone(UNKNOWN_DELAY_MS * (0.8 + 0.4 * Math.random()), reason);
-  }
-}
-
-class Run implements Job {
-  readonly id: string;
-  readonly name: string;
-  readonly tenant: string;
-  readonly attempt: number;
-  readonly isLastAttempt: boolean;
-  readonly context: Record<string, unknown> = {};
-  readonly delivery: Delivery;
-
-  readonly #source: SignalSource;
-
-  constructor(name: string, delivery: Delivery, limit: number, source: SignalSource) {
-    this.id = delivery.id;
-    this.name = name;
-    this.tenant = delivery.fairnessKey;
-    this.attempt = delivery.attempt;
-    this.isLastAttempt = delivery.attempt >= limit;
-    this.delivery = delivery;
-    this.#source = source;
-  }
-
-  get batch(): Job["batch"] {
-    const { headers } = this.delivery;
-    const name = headers["x-batch"];
-    if (name === undefined || !("x-batch-completed" in headers)) return undefined;
-    const count = (of: string) => Number(headers[`x-batch-${of}`]);
-    return {
-      name,
-      completed: count("completed"),
-      failed: count("failed"),
-      removed: count("removed"),
-    };
-  }
-
-  get signal(): AbortSignal {
-    return this.#source.signal;
   }
 }

@@ -1,22 +1,30 @@
 import process from "node:process";
+import type { Dial } from "../core/connection.js";
+import type { Attempt } from "../core/dialer.js";
 import type { Status } from "../core/options.js";
+import { TokenCache } from "../core/token.js";
 import { type FilaClient, type FilaOptions, open } from "../fila/client.js";
-import { authorization, Http, queuePath, segment } from "../management/http.js";
+import { dialUpgrade } from "../fila/upgrade.js";
+import { authorization, Http, queuePath, rootPath, segment } from "../management/http.js";
 import type { ManagementOptions } from "../management/model.js";
 import { Hosts } from "./hosts.js";
+import { parseExact } from "./integers.js";
 import type { JobsOptions } from "./model.js";
 
 const URL_FORM = /^(https?):\/\/(?:([^:/]*):([^/]*)@)?([^@/?#\s]+)(\/[^@?#\s]*)?$/i;
 
-/** The hosts and the login of a broker, for HTTP requests and Fila connections. */
+/** The hosts and the login of a broker, for HTTP requests, Fila connections and watches. */
 export class Endpoint {
+  /** The `host:port` of each HTTP listener. */
+  readonly addresses: string[];
+
   readonly #options: JobsOptions;
   readonly #login: ManagementOptions;
   readonly #secure: boolean;
   readonly #prefix: string;
   readonly #vhost: string | undefined;
-  readonly #addresses: string[];
   readonly #hosts: Hosts;
+  readonly #watchTokens: TokenCache | undefined;
 
   constructor(options: JobsOptions) {
     const url = options.url ?? (process.env.TANDA_URL || "http://127.0.0.1:15672");
@@ -30,19 +38,24 @@ export class Endpoint {
     }
     this.#options = options;
     this.#login = loginOf(options, user, password);
+    this.#watchTokens = options.token && new TokenCache(options.token);
     this.#secure = scheme.toLowerCase() === "https";
     this.#prefix = path.replace(/\/$/, "");
     this.#vhost = options.vhost === undefined ? undefined : segment("vhost", options.vhost);
     const port = this.#secure ? 443 : 80;
-    this.#addresses = hosts.split(",").map((it) => (/:\d+$/.test(it) ? it : `${it}:${port}`));
+    this.addresses = hosts.split(",").map((it) => (/:\d+$/.test(it) ? it : `${it}:${port}`));
     const tls = this.#secure || !options.addresses ? options.tls : undefined;
     this.#hosts = new Hosts(
-      this.#addresses.map((it) => new Http(`${scheme}://${it}${path}`, { ...this.#login, tls })),
+      this.addresses.map((it) => new Http(`${scheme}://${it}${path}`, { ...this.#login, tls })),
     );
   }
 
   queuePath(queue: string): string {
     return queuePath(queue, this.#vhost);
+  }
+
+  get reportsPath(): string {
+    return `${rootPath(this.#vhost)}/reports`;
   }
 
   /** Omits the names that no URL can contain. */
@@ -60,6 +73,19 @@ export class Endpoint {
     return this.#hosts.request(...request);
   }
 
+  /** Reads a response whose integers must keep their digits. */
+  getExact<T>(path: string, signal?: AbortSignal): Promise<T> {
+    return this.#hosts.get(path, signal, parseExact);
+  }
+
+  async dialWatches(attempt: Attempt): Promise<Dial> {
+    const token = (await this.#watchTokens?.current())?.reveal();
+    const secure = this.#secure ? (this.#options.tls ?? {}) : undefined;
+    const socket = { ...splitAddress(attempt.address), secure, tcpKeepaliveMs: 0 };
+    const route = { protocol: "tanda-reports", path: this.#prefix + this.reportsPath };
+    return dialUpgrade(attempt, socket, { ...route, ...authorization(this.#login) }, token);
+  }
+
   /** Stops keeping HTTP connections open. Running requests continue. */
   close(): void {
     this.#hosts.close();
@@ -67,7 +93,7 @@ export class Endpoint {
 
   /** Lets HTTP requests start with the host of a new Fila connection. */
   onStatus(status: Status): void {
-    const index = status.state === "connected" ? this.#addresses.indexOf(status.address) : -1;
+    const index = status.state === "connected" ? this.addresses.indexOf(status.address) : -1;
     if (index >= 0) this.#hosts.prefer(index);
   }
 
@@ -78,8 +104,13 @@ export class Endpoint {
     if (addresses) return open(addresses, options);
     const query = this.#vhost === undefined ? "" : `?vhost=${this.#vhost}`;
     const path = `${this.#prefix}/api/tanda/upgrade${query}`;
-    return open(this.#addresses, options, { path, ...authorization(this.#login) });
+    return open(this.addresses, options, { path, ...authorization(this.#login) });
   }
+}
+
+export function splitAddress(address: string): { host: string; port: number } {
+  const colon = address.lastIndexOf(":");
+  return { host: address.slice(0, colon), port: Number(address.slice(colon + 1)) };
 }
 
 /** An option overrides the login of the URL, which overrides `TANDA_API_KEY`. */

@@ -2,7 +2,7 @@ import { onAbort } from "../core/async.js";
 import { HANDSHAKE_DELAY_MS } from "../core/dialer.js";
 import { ConnectionError, TandaError } from "../core/errors.js";
 import { isRefusal, isUnavailable } from "../management/errors.js";
-import type { Http } from "../management/http.js";
+import type { Http, Parser } from "../management/http.js";
 
 /** The request had no effect, and another node may serve it. */
 const NOT_READY = ["no_quorum", "no_leader", "catching_up", "starting"];
@@ -32,7 +32,7 @@ export class Hosts {
 
   /** Tries the hosts in turn, as long as the request has had no effect. */
   async request<T>(method: string, path: string, signal?: AbortSignal, body?: object): Promise<T> {
-    if (method === "GET") return this.#get(path, signal);
+    if (method === "GET") return this.get(path, signal);
     const { length } = this.#clients;
     if (length > 1 && performance.now() >= this.#trustedUntil) await this.#probe(signal);
     const first = this.#preferred;
@@ -56,7 +56,7 @@ export class Hosts {
   /** Finds a host that answers, because a silent one would leave the request's outcome unknown. */
   async #probe(signal: AbortSignal | undefined): Promise<void> {
     try {
-      await this.#get("/readyz", signal);
+      await this.get("/readyz", signal);
     } catch (error) {
       if (error instanceof ConnectionError) throw error;
     }
@@ -67,7 +67,7 @@ export class Hosts {
    * stays silent, the request is repeated a few times: an election may have ended, or a load
    * balancer may choose another node.
    */
-  #get<T>(path: string, signal: AbortSignal | undefined): Promise<T> {
+  get<T>(path: string, signal: AbortSignal | undefined, parser?: Parser): Promise<T> {
     const { promise, resolve, reject } = Promise.withResolvers<T>();
     const { length } = this.#clients;
     const first = this.#preferred;
@@ -93,7 +93,8 @@ export class Hosts {
         awaited = isWaiting ? index : undefined;
       };
       try {
-        resolve(await this.#at(index).request<T>("GET", path, stop.signal, undefined, onWaiting));
+        const client = this.#at(index);
+        resolve(await client.request<T>("GET", path, stop.signal, undefined, onWaiting, parser));
         this.prefer(index);
       } catch (error) {
         if (stop.signal.aborted) return;

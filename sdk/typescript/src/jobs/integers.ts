@@ -28,6 +28,6 @@ function revive(_: string, value: unknown, { source = "" }: { source?: string } 
   return `${value}` !== source && /^-?\d+$/.test(source) ? BigInt(source) : value;
 }
 
-function hasBigInt(value: unknown): boolean {
+export function hasBigInt(value: unknown): boolean {
   return isContainer(value) ? Object.values(value).some(hasBigInt) : typeof value === "bigint";
 }

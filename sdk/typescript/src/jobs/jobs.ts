@@ -1,4 +1,3 @@
-import { randomUUID } from "node:crypto";
 import { Condition, noop, settledWithin } from "../core/async.js";
 import { toBytes } from "../core/bytes.js";
 import { ClosedError, integer } from "../core/errors.js";
@@ -16,20 +15,22 @@ import type { Key, Sent } from "../fila/model.js";
 import { runWorkers } from "../fila/run.js";
 import type { Management } from "../management/client.js";
 import type { Backend } from "./backend.js";
-import { Batch } from "./batch.js";
+import { Batch, BatchCancelledError } from "./batch.js";
 import { Broker } from "./broker.js";
+import { Continuations } from "./continuation.js";
 import { type JobDefinition, tenantOf, UNIQUE_HEADER, uniqueQueues } from "./definition.js";
 import { Dispatcher } from "./dispatcher.js";
 import { parseHandle } from "./keys.js";
 import { validLimits } from "./limits.js";
 import { sendInWindows } from "./many.js";
 import type * as model from "./model.js";
-import { MESSAGE_OPTIONS, SCHEDULE_OPTIONS } from "./options.js";
-import { pollUntilFinal } from "./polling.js";
+import { MESSAGE_OPTIONS, PREPARE_OPTIONS, SCHEDULE_OPTIONS } from "./options.js";
+import { resultOf, statusOf } from "./report.js";
 import { ScheduleList } from "./schedule-list.js";
 import type { Change } from "./schedules.js";
 import { tenantIn, withTenant } from "./scope.js";
 import { Sender } from "./sender.js";
+import { changesOf, finalReport } from "./waiting.js";
 import { JobWorker } from "./worker.js";
 
 const OPTIONS: Known<model.JobsOptions> = {
@@ -45,7 +46,8 @@ const OPTIONS: Known<model.JobsOptions> = {
   onStatus: true,
   waitMs: true,
 };
-const SEND_OPTIONS: Known<model.SendOptions> = { ...MESSAGE_OPTIONS, track: true, signal: true };
+const SEND_OPTIONS: Known<model.SendOptions> = { ...PREPARE_OPTIONS, signal: true };
+const WAIT_OPTIONS: Known<model.WaitOptions> = { timeoutMs: true, signal: true };
 const BATCH_OPTIONS: Known<model.BatchOptions<never, never>> = { ...MESSAGE_OPTIONS, final: true };
 
 /** Sends and runs named jobs. It connects at first use, and creates the queues that are missing. */
@@ -116,9 +118,7 @@ export class Jobs {
   send<Input>(job: JobDefinition<Input, unknown>, args: Input, options: model.SendOptions = {}) {
     return this.#sending(async () => {
       checkOptions("send", options, SEND_OPTIONS);
-      const needsKey = options.track && options.idempotencyKey == null;
-      const given = needsKey ? { ...options, idempotencyKey: randomUUID() } : options;
-      const built = job.validMessage(args, given);
+      const built = job.validMessage(args, options);
       const message = built instanceof Promise ? await built : built;
       return await (options.track
         ? this.#sender.sendTracked(message, options.signal)
@@ -142,9 +142,9 @@ export class Jobs {
   async prepare<Input>(
     job: JobDefinition<Input, unknown>,
     args: NoInfer<Input>,
-    options: model.MessageOptions = {},
+    options: model.PrepareOptions = {},
   ): Promise<model.JobMessage> {
-    checkOptions("prepare", options, MESSAGE_OPTIONS);
+    checkOptions("prepare", options, PREPARE_OPTIONS);
     return this.#sender.prepare(await job.validMessage(args, options));
   }
 
@@ -159,7 +159,10 @@ export class Jobs {
     });
   }
 
-  /** Sends one job for each item, and closes their batch. After a failed send, it stays open. */
+  /**
+   * Sends one job for each item, and closes their batch. After a failed send, it stays open. A
+   * cancelled name gives a `BatchCancelledError`.
+   */
   sendBatch<Input, Final>(
     job: JobDefinition<Input, unknown>,
     name: string,
@@ -178,7 +181,8 @@ export class Jobs {
       const last = options.final;
       const final = last && (await this.prepare(last.job, last.args, { tenant }));
       const contents = { queue: job.queue, name, tenant, messages, final, always: !!last?.always };
-      await this.#backend.sendBatch(new Batch(contents, this.#sender));
+      const state = await this.#backend.sendBatch(new Batch(contents, this.#sender));
+      if (state === "cancelled") throw new BatchCancelledError(name);
     });
   }
 
@@ -232,28 +236,54 @@ export class Jobs {
     });
   }
 
-  /** Finds a job that was sent with `track`, until the queue's `dedup-window` after its end. */
+  /** Returns the report of a tracked job, until the queue's `result-retention` after its end. */
+  async inspect(handle: string): Promise<model.JobReport> {
+    return this.#backend.reports.read(parseHandle(handle));
+  }
+
+  /** Like `inspect`, but returns only the state, the ID and the error. */
   async status(handle: string): Promise<model.JobStatus> {
-    return this.#backend.lookup.status(parseHandle(handle));
+    return statusOf(await this.inspect(handle));
   }
 
   /**
-   * Returns the final status of a tracked job, whose state may be `unknown`. The call polls, also
-   * through an outage. After `timeoutMs`, it throws a `WaitTimeoutError`, and the job continues.
+   * Yields the present report of a tracked job, and then each change up to the final state, also
+   * through an outage. A slow reader gets only the latest report.
    */
-  async wait(handle: string, options: model.WaitOptions): Promise<model.JobStatus> {
-    if (typeof options !== "object") {
-      throw new TypeError(`the options have the type ${typeof options}; pass { timeoutMs }`);
-    }
-    checkOptions("wait", options, { timeoutMs: true, signal: true });
-    const job = parseHandle(handle);
-    return pollUntilFinal((signal) => this.#backend.lookup.status(job, signal), options);
+  watch(handle: string, options: Abortable = {}): AsyncGenerator<model.JobReport, void> {
+    checkOptions("watch", options, ABORTABLE);
+    return changesOf(this.#backend.reports, parseHandle(handle), options.signal);
   }
 
-  /** Removes a tracked job, and returns `false` if it is gone. A running job needs `force`. */
+  /**
+   * Returns the final status of a tracked job, whose state may be `unknown`. The call outlasts an
+   * outage. After `timeoutMs`, it throws a `WaitTimeoutError`, and the job continues.
+   */
+  async wait(handle: string, options: model.WaitOptions): Promise<model.JobStatus> {
+    checkWaitOptions("wait", options, WAIT_OPTIONS);
+    return statusOf(await finalReport(this.#backend.reports, parseHandle(handle), options));
+  }
+
+  /**
+   * Waits as `wait` does, and returns the handler's return value. It throws a `JobFailedError`, a
+   * `JobCancelledError` or a `NoResultError` if there is none.
+   */
+  async result<Result = unknown>(
+    handle: string,
+    options: model.ResultOptions<Result>,
+  ): Promise<Result> {
+    checkWaitOptions("result", options, { ...WAIT_OPTIONS, job: true });
+    const json = resultOf(await finalReport(this.#backend.reports, parseHandle(handle), options));
+    return options.job ? options.job.results.decode(json) : (json as Result);
+  }
+
+  /**
+   * Removes a tracked job with its continuation, and returns `false` if nothing was left. A running
+   * job needs `force`, but running parts do not.
+   */
   async cancel(handle: string, options: model.CancelJobOptions = {}): Promise<boolean> {
     checkOptions("cancel", options, { force: true, forgetKey: true });
-    return this.#backend.lookup.cancel(parseHandle(handle), options);
+    return this.#backend.reports.cancel(parseHandle(handle), options);
   }
 
   /** Returns the waiting or the failed jobs of a definition, of all tenants. */
@@ -322,7 +352,8 @@ export class Jobs {
 
   /** @internal */
   protected dispatchers(handlers: readonly model.JobHandler[]): Dispatcher[] {
-    return Dispatcher.byQueue(handlers, this.#middleware, this.#log);
+    const continuations = new Continuations(this.#backend.continuations, this.#sender);
+    return Dispatcher.byQueue(handlers, this.#middleware, this.#log, continuations);
   }
 
   async #toChange({ definition, name, args, options }: model.ScheduleEntry): Promise<Change> {
@@ -343,4 +374,11 @@ export class Jobs {
       if (--this.#sends === 0) this.#sendEnded.notify();
     }
   }
+}
+
+function checkWaitOptions(call: string, options: object, known: Record<string, true>): void {
+  if (typeof options !== "object") {
+    throw new TypeError(`the options have the type ${typeof options}; pass { timeoutMs }`);
+  }
+  checkOptions(call, options, known);
 }

@@ -57,6 +57,7 @@ export class Lookup {
     this.#queues = queues;
   }
 
+  /** For a broker without reports, like `cancel`. */
   async status(job: Reference, signal?: AbortSignal): Promise<JobStatus> {
     const info = await this.#find(job, (by) =>
       this.#management.show(job.queue, job.idempotencyKey, { ...by, outcome: true, signal }),

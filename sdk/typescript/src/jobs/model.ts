@@ -5,6 +5,7 @@ import type { WorkOptions } from "../fila/consumer.js";
 import type { Delivery } from "../fila/delivery.js";
 import type { Key, Sent } from "../fila/model.js";
 import type { JobBatch, ScheduleSpec } from "../management/model.js";
+import type { Continuation } from "./continuation.js";
 import type { JobDefinition } from "./definition.js";
 import type { StandardSchema } from "./schema.js";
 
@@ -32,7 +33,24 @@ export interface JobOptions<Input, Args = Received<Input>> {
    * callback gets the same arguments as the handler.
    */
   unique?: (args: Args) => Key;
+  /** The broker sends this job of the same queue for each one that fails for good or expires. */
+  onDeadLetter?: JobDefinition<DeadLetter<never>, unknown>;
 }
+
+/** The arguments of a job for `onDeadLetter`. */
+export interface DeadLetter<Args = unknown> {
+  /** The name of the job that has failed. */
+  name: string;
+  /** Its arguments as JSON, or `null` if they are too large or no JSON. */
+  args: Args | null;
+  error: string;
+}
+
+/** What a handler may return. `void` is for one that settles its delivery, as by `postpone`. */
+// biome-ignore lint/suspicious/noConfusingVoidType: `postpone` returns `Promise<void>`.
+export type Returnable<T> = Awaitable<T | Continuation | void>;
+
+type Awaitable<T> = T | PromiseLike<T>;
 
 /** What a handler gets without a schema: Temporal's values as text, and objects without methods. */
 export type Received<T> = T extends { readonly [Symbol.toStringTag]: `Temporal.${string}` }
@@ -91,11 +109,14 @@ export interface MessageOptions {
   headers?: Record<string, string>;
 }
 
-/** The options of `Jobs.send`. */
-export interface SendOptions extends MessageOptions, Abortable {
-  /** Returns a `handle` for `status`, `wait` and `cancel`. */
+/** The options of `Jobs.prepare`. */
+export interface PrepareOptions extends MessageOptions {
+  /** The broker keeps a report. `Jobs.send` and `JobDefinition.handleOf` return its handle. */
   track?: boolean;
 }
+
+/** The options of `Jobs.send`. */
+export interface SendOptions extends PrepareOptions, Abortable {}
 
 /** A job that was sent with `track`. */
 export interface Tracked extends Sent {
@@ -116,7 +137,7 @@ export interface JobMessage {
   delayMs?: number;
 }
 
-/** A job for `Jobs.sendMany`. `JobDefinition.entry` creates it. */
+/** A job for `Jobs.sendMany` or `Job.continueWith`. `JobDefinition.entry` creates it. */
 export interface JobEntry {
   readonly definition: JobDefinition<never, unknown>;
   readonly args: unknown;
@@ -147,7 +168,15 @@ export interface NamedBatch {
 }
 
 /** How the jobs of a batch have ended. */
-export type FinishedBatch = Pick<JobBatch, "name" | "completed" | "failed" | "removed">;
+export interface FinishedBatch extends Pick<JobBatch, "name" | "completed" | "failed" | "removed"> {
+  /**
+   * Yields the results of a continuation's parts in their order, decoded by their definition. A
+   * missing one gives a `NoResultError`.
+   */
+  results<Result>(
+    job: JobDefinition<never, unknown, unknown, Result>,
+  ): AsyncGenerator<Result, void>;
+}
 
 /** The options of `Jobs.schedule`. Pass `cron` or `everyMs`. */
 export interface ScheduleOptions
@@ -185,6 +214,17 @@ export interface Job {
   readonly context: Record<string, unknown>;
   /** The message, with its `headers` and methods such as `postpone` and `coolDown`. */
   readonly delivery: Delivery;
+  /**
+   * Shows up to 1,024 bytes of JSON in the report of a tracked job. The call does not wait, and the
+   * worker sends the latest value at most ten times a second.
+   */
+  progress(value: unknown): void;
+  /**
+   * Return this from the handler. The worker then sends the parts, which share one queue, and the
+   * broker sends `final` once all have completed. They get this job's tenant, and the final job's
+   * result becomes this job's.
+   */
+  continueWith(parts: Iterable<JobEntry>, final: JobEntry): Continuation;
 }
 
 /** A definition with the function that runs it. `JobDefinition.handle` creates it. */
@@ -211,14 +251,35 @@ export interface JobStatus {
   /** `unknown` means that the queue has forgotten the job, or has never had it. */
   state: "waiting" | "running" | "completed" | "failed" | "cancelled" | "unknown";
   id?: string;
-  /** The error of the latest failed attempt, while the queue's history has it. */
+  /** Why the job has failed. */
   error?: string;
 }
+
+/** What `Jobs.inspect` has found. In its JSON, an integer that a number would round is a `bigint`. */
+export interface JobReport extends JobStatus {
+  /** The latest value of the running attempt. */
+  progress?: unknown;
+  /** The counts of the job's continuation. */
+  parts?: PartCounts;
+  /** The handler's return value as JSON, if the job has completed without a `resultError`. */
+  result?: unknown;
+  /** Why a completed job has no result. */
+  resultError?: string;
+}
+
+/** The parts of a continuation. `total` is the sum of the other counts. */
+export type PartCounts = Pick<JobBatch, "total" | "pending" | "completed" | "failed" | "removed">;
 
 /** The options of `Jobs.wait`. */
 export interface WaitOptions extends Abortable {
   /** After this time, the call throws a `WaitTimeoutError`. */
   timeoutMs: number;
+}
+
+/** The options of `Jobs.result`. */
+export interface ResultOptions<Result> extends WaitOptions {
+  /** The definition that decodes the result. Without it, the call returns the report's JSON. */
+  job?: JobDefinition<never, unknown, unknown, Result>;
 }
 
 /** The options of `Jobs.cancel`. */

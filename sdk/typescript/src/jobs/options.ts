@@ -1,7 +1,7 @@
 // The options that both a definition and a client take.
 
 import type { Known } from "../core/unknown-options.js";
-import type { MessageOptions, ScheduleOptions } from "./model.js";
+import type { MessageOptions, PrepareOptions, ScheduleOptions } from "./model.js";
 
 const CONTENT = { tenant: true, priority: true, ttlMs: true, cost: true, headers: true } as const;
 
@@ -10,6 +10,8 @@ export const MESSAGE_OPTIONS: Known<MessageOptions> = {
   delayMs: true,
   idempotencyKey: true,
 };
+
+export const PREPARE_OPTIONS: Known<PrepareOptions> = { ...MESSAGE_OPTIONS, track: true };
 
 export const SCHEDULE_OPTIONS: Known<ScheduleOptions> = {
   ...CONTENT,

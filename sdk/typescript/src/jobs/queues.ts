@@ -6,6 +6,7 @@ import { isRefusal, ManagementError } from "../management/errors.js";
 import { ownValue, type Setting } from "../management/settings.js";
 import { COST_HEADER, UNIQUE_HEADER, uniqueQueues } from "./definition.js";
 import type { Endpoint } from "./endpoint.js";
+import { ON_DEAD_LETTER_HEADER } from "./headers.js";
 import { isHostFailure } from "./hosts.js";
 import { settingsOf } from "./limits.js";
 import type { JobMessage, QueueLimits } from "./model.js";
@@ -50,13 +51,14 @@ const DEFAULT_HEADERS = [
   ["unique_header", UNIQUE_HEADER],
 ] as const;
 
-type Feature = keyof typeof FEATURES;
+type Feature = keyof typeof FEATURES | "has_reports";
 
 /** The response of the route `job-settings`. */
-export type JobSettings = Record<Exclude<Feature, "has_idempotency_keys">, string | null> & {
+export type JobSettings = Record<Extract<Feature, `${string}_header`>, string | null> & {
   max_attempts: number | null;
   has_default_attempts?: boolean;
   has_idempotency_keys: boolean;
+  has_reports?: boolean;
   lookup_needs_fairness_key: boolean;
   dead_letter_queue: string | null;
   loses_failed_jobs?: boolean;
@@ -144,6 +146,12 @@ export class Queues {
     }
     const missing = features.find((it) => !settings[it]);
     if (!missing) return settings;
+    if (missing === "has_reports") {
+      throw new TandaError(
+        `the broker of the queue "${queue}" does not support onDeadLetter, continueWith, or a ` +
+          "final job without always; upgrade it, and run `tanda cluster finalize`",
+      );
+    }
     const [option, setting] = FEATURES[missing];
     throw new TandaError(`the queue "${queue}" would ignore ${option}; set its ${setting}`);
   }
@@ -222,6 +230,7 @@ function featuresOf({ headers, idempotencyKey }: JobMessage): Feature[] {
   const features: Feature[] = [];
   for (const [feature, name] of DEFAULT_HEADERS) if (name in headers) features.push(feature);
   if (idempotencyKey) features.push("has_idempotency_keys");
+  if (ON_DEAD_LETTER_HEADER in headers) features.push("has_reports");
   return features;
 }
 

@@ -1,5 +1,6 @@
 import { JOB_HEADER, toKey } from "../fila/message.js";
 import { UNIQUE_HEADER } from "./definition.js";
+import { RESERVED_HEADERS, TRACK_HEADER } from "./headers.js";
 import { scoped, toHandle } from "./keys.js";
 import type { JobMessage } from "./model.js";
 
@@ -11,15 +12,33 @@ export class Scope {
   readonly #name: string;
   readonly #tenant: string;
   readonly #idempotencyKey: string;
+  readonly #reserved: (string | undefined)[];
 
   constructor(message: JobMessage) {
     this.#name = message.headers[JOB_HEADER] ?? "";
     this.#tenant = tenantIn(message);
     this.#idempotencyKey = message.idempotencyKey ?? "";
+    this.#reserved = RESERVED_HEADERS.map((it) => message.headers[it]);
   }
 
-  /** Gives the keys the message's current tenant. A key that a middleware has replaced stays. */
+  /**
+   * Gives the keys the message's current tenant, and restores the reserved headers. A key that a
+   * middleware has replaced stays.
+   */
   apply(message: JobMessage): JobMessage {
+    return this.#withReservedHeaders(this.#withMovedKeys(message));
+  }
+
+  /** Returns the tracking handle for a result of `apply`. */
+  handleOf(stored: JobMessage): string {
+    const tenant = tenantIn(stored);
+    const key = `${stored.idempotencyKey}`;
+    // A handle cannot hold a key of another form.
+    const isScoped = key.startsWith(scoped(this.#name, tenant, ""));
+    return toHandle(stored.queue, isScoped ? key : this.#move(this.#idempotencyKey, tenant));
+  }
+
+  #withMovedKeys(message: JobMessage): JobMessage {
     const tenant = tenantIn(message);
     if (tenant === this.#tenant) return message;
     const headers = { ...message.headers };
@@ -30,13 +49,16 @@ export class Scope {
     return { ...message, headers, idempotencyKey };
   }
 
-  /** Returns the tracking handle for a result of `apply`. */
-  handleOf(stored: JobMessage): string {
-    const tenant = tenantIn(stored);
-    const key = `${stored.idempotencyKey}`;
-    // A handle cannot hold a key of another form.
-    const isScoped = key.startsWith(scoped(this.#name, tenant, ""));
-    return toHandle(stored.queue, isScoped ? key : this.#move(this.#idempotencyKey, tenant));
+  #withReservedHeaders(message: JobMessage): JobMessage {
+    let { headers } = message;
+    RESERVED_HEADERS.forEach((name, index) => {
+      const original = this.#reserved[index];
+      const value = original && name === TRACK_HEADER ? message.idempotencyKey : original;
+      if (headers[name] === value) return;
+      const { [name]: _, ...others } = headers;
+      headers = value === undefined ? others : { ...others, [name]: `${value}` };
+    });
+    return headers === message.headers ? message : { ...message, headers };
   }
 
   #move(key: string, tenant: string): string {

@@ -45,6 +45,18 @@ export class Sender {
     );
   }
 
+  /** Like `send`, but sends what `finish` makes of the message that the middleware has passed on. */
+  sendFinished(
+    message: JobMessage,
+    signal: AbortSignal,
+    finish: (message: JobMessage) => JobMessage,
+  ): Promise<Sent> {
+    const scope = new Scope(message);
+    return this.#wrap(message, 0, async (it) =>
+      this.#backend.send(finish(scope.apply(it)), signal),
+    );
+  }
+
   /** Returns the message as the middleware leaves it, without sending it. */
   async prepare(message: JobMessage): Promise<JobMessage> {
     const scope = new Scope(message);

@@ -6,6 +6,8 @@ import { GATEWAY_FAILURES, refusal } from "./errors.js";
 import type { ManagementOptions } from "./model.js";
 import { Pool, type PoolRequest } from "./pool.js";
 
+export type Parser = (text: string) => unknown;
+
 /** Exchanges JSON with one HTTP listener. */
 export class Http {
   readonly #url: URL;
@@ -34,6 +36,7 @@ export class Http {
     signal?: AbortSignal,
     content?: object,
     onWaiting?: PoolRequest["onWaiting"],
+    parser?: Parser,
   ): Promise<T> {
     signal?.throwIfAborted();
     const path = this.#url.pathname.replace(/\/$/, "") + route;
@@ -46,7 +49,7 @@ export class Http {
     const request = { method, path, headers, body, signal, onWaiting };
     const { status, text } = await this.#pool.exchange(request);
     if (token && status === 401) this.#tokens?.invalidate(token);
-    const json = status === 204 ? {} : parse(text);
+    const json = status === 204 ? {} : parse(text, parser);
     if (status < 300 && json) return json;
     const error = refusal(this.#url.host, status, json);
     throw method !== "GET" && GATEWAY_FAILURES.includes(status) ? withUnknownOutcome(error) : error;
@@ -64,9 +67,12 @@ export function segment(what: string, name: string): string {
 }
 
 /** `vhost` is a result of `segment`. */
+export function rootPath(vhost: string | undefined): string {
+  return vhost === undefined ? "/api/tanda" : `/api/tanda/vhosts/${vhost}`;
+}
+
 export function queuePath(queue: string, vhost: string | undefined): string {
-  const scope = vhost === undefined ? "" : `/vhosts/${vhost}`;
-  return `/api/tanda${scope}/queues/${segment("the queue", queue)}`;
+  return `${rootPath(vhost)}/queues/${segment("the queue", queue)}`;
 }
 
 /** `JSON.stringify` turns NaN into `null`, which would remove a limit or pause for ever. */
@@ -77,9 +83,9 @@ export function stringify(body: object): string {
   });
 }
 
-export function parse(text: string) {
+export function parse(text: string, parser: Parser = JSON.parse) {
   try {
-    return JSON.parse(text);
+    return parser(text) as ReturnType<typeof JSON.parse>;
   } catch {
     return undefined;
   }

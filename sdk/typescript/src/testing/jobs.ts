@@ -31,10 +31,10 @@ export class TestJobs extends Jobs {
 
   /**
    * Runs each waiting job once, and then the jobs that those send, through the middleware. If a
-   * handler throws, its job fails and `drain` throws that error. The next call runs the job's
-   * handler on `NAME.dlq`, if it has one, and the postponed jobs. Without `handlers`, the call uses
-   * those that were passed to `start`. A final job waits for its batch. The call throws once it has
-   * run 10,000 jobs that were sent during it.
+   * handler throws, its job fails and `drain` throws that error. The next call runs its
+   * `onDeadLetter` job, its handler on `NAME.dlq`, and the postponed jobs. Without `handlers`, the
+   * call uses those that were passed to `start`. A final job waits for its batch. The call throws
+   * once it has run 10,000 jobs that were sent during it.
    */
   async drain(handlers?: readonly JobHandler[]): Promise<void> {
     const dispatchers = handlers ? this.dispatchers(handlers) : [...this.#memory.dispatchers];
@@ -71,15 +71,22 @@ export class TestJobs extends Jobs {
 
 async function run(memory: Memory, job: SentJob, dispatcher: Dispatcher): Promise<void> {
   const delivery = new TestDelivery({ ...job.message, id: job.id });
-  job.state = "running";
+  const cancellation = memory.reports.onStart(job, delivery.lease);
   try {
-    checkResult(await dispatcher.handle(delivery, new AbortController()));
+    const returned = await dispatcher.handle(delivery, cancellation);
+    checkResult(returned);
+    cancellation.signal.throwIfAborted();
+    await dispatcher.complete(delivery, returned, cancellation);
+    cancellation.signal.throwIfAborted();
+    const { settlement = { kind: "ack" } } = delivery;
+    if (settlement.kind === "reject") memory.fail(job, settlement.reason);
+    else job.state = settlement.kind === "ack" ? "completed" : "waiting";
   } catch (error) {
+    // A worker also ignores the outcome of a cancelled handler.
+    if (cancellation.signal.aborted) return;
     memory.fail(job, errorText(error));
     throw error;
+  } finally {
+    memory.reports.onEnd(job);
   }
-  const { settlement = { kind: "ack" } } = delivery;
-  if (job.state !== "running") return;
-  if (settlement.kind === "reject") memory.fail(job, settlement.reason);
-  else job.state = settlement.kind === "ack" ? "completed" : "waiting";
 }

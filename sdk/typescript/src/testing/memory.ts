@@ -6,6 +6,7 @@ import type { Runnable } from "../fila/run.js";
 import type { Backend, ExistingSchedule } from "../jobs/backend.js";
 import type { Batch, BatchId } from "../jobs/batch.js";
 import type { Dispatcher } from "../jobs/dispatcher.js";
+import { ON_DEAD_LETTER_HEADER } from "../jobs/headers.js";
 import { parseExact } from "../jobs/integers.js";
 import type { JobMessage, JobStatus, QueueLimits } from "../jobs/model.js";
 import { APPLICATION_HEADER, type Change, conflictOf } from "../jobs/schedules.js";
@@ -13,6 +14,10 @@ import { Management } from "../management/client.js";
 import { ManagementError } from "../management/errors.js";
 import type { JobBatch, ScheduleSpec } from "../management/model.js";
 import { MemoryBatch } from "./batch.js";
+import { MemoryContinuations } from "./continuations.js";
+import { cut, MemoryReports } from "./reports.js";
+
+const OWN_HEADER = /^(tanda-|x-batch)/;
 
 /** A job that `TestJobs` has recorded. */
 export interface SentJob extends JobStatus {
@@ -33,26 +38,13 @@ export class Memory implements Backend {
   readonly deadLetters = new Map<SentJob, SentJob>();
   readonly dispatchers = new Set<Dispatcher>();
   readonly batchesByFinalJob = new Map<SentJob, MemoryBatch>();
-  readonly #batches = new Map<string, MemoryBatch>();
   /** The jobs whose idempotency keys are free again. */
-  readonly #forgotten = new WeakSet<SentJob>();
+  readonly forgotten = new WeakSet<SentJob>();
+  readonly reports = new MemoryReports(this);
+  readonly continuations = new MemoryContinuations(this);
+  readonly #batches = new Map<string, MemoryBatch>();
 
   readonly lookup: Backend["lookup"] = {
-    status: async (reference) => {
-      const job = this.#find(reference);
-      if (!job) return { state: "unknown" };
-      return { state: job.state, id: job.id, ...(job.error && { error: job.error }) };
-    },
-    cancel: async (reference, { force, forgetKey }) => {
-      const job = this.#find(reference);
-      if (job?.state === "running" && !force) {
-        throw new ManagementError(409, "message_leased", "the job is running; pass force");
-      }
-      if (job && forgetKey) this.#forgotten.add(job);
-      if (job?.state !== "waiting" && job?.state !== "running") return false;
-      job.state = "cancelled";
-      return true;
-    },
     list: (queue, name, state) => this.#list(queue, name, state),
   };
 
@@ -60,16 +52,17 @@ export class Memory implements Backend {
   readonly client = needsBroker;
 
   async send(message: JobMessage): Promise<Sent> {
-    const original = message.idempotencyKey && this.#find(message);
+    const original = message.idempotencyKey && this.find(message);
     if (original) return { id: original.id, duplicate: true };
     const id = randomUUID();
     const { headers, fairnessKey: tenant = "", payload } = message;
     const name = headers[JOB_HEADER] ?? "";
     this.sent.push({ id, name, tenant, args: parseExact(payload), state: "waiting", message });
+    this.reports.onChange();
     return { id, duplicate: false };
   }
 
-  async sendBatch(batch: Batch): Promise<void> {
+  async sendBatch(batch: Batch): Promise<JobBatch["state"]> {
     const sent: Sent[] = [];
     for (const [index, it] of batch.messages.entries()) sent.push(await batch.send(it, index));
     const jobsOf = (duplicate: boolean) => {
@@ -81,7 +74,7 @@ export class Memory implements Backend {
     if (added.length > 0 && (state === "finished" || state === "failed")) {
       this.#batches.delete(keyOf(batch));
     }
-    const known = this.#batch(batch);
+    const known = this.batch(batch);
     for (const job of added) known.jobs.push(job);
     const lost = jobsOf(true).find((it) => it.state !== "completed" && !known.jobs.includes(it));
     if (lost) {
@@ -89,13 +82,18 @@ export class Memory implements Backend {
       const cause = "which has not completed and is not in this batch";
       throw new ManagementError(409, "batch_duplicate", `${problem}, ${cause}`);
     }
-    const { final, always } = batch;
-    if (known.isCancelled) known.cancel();
-    else if (final && !known.final) {
+    await this.closeBatch(known, batch.final, batch.always);
+    return known.counts().state;
+  }
+
+  async closeBatch(batch: MemoryBatch, final: JobMessage | undefined, always = false) {
+    if (batch.isCancelled) batch.cancel();
+    else if (final && !batch.final) {
       const { id } = await this.send(final);
-      Object.assign(known, { final: this.sent.findLast((it) => it.id === id), always });
-      if (known.final) this.batchesByFinalJob.set(known.final, known);
+      Object.assign(batch, { final: this.sent.findLast((it) => it.id === id), always });
+      if (batch.final) this.batchesByFinalJob.set(batch.final, batch);
     }
+    this.reports.onChange();
   }
 
   async batchCounts(id: BatchId): Promise<JobBatch | undefined> {
@@ -103,7 +101,9 @@ export class Memory implements Backend {
   }
 
   async cancelBatch(id: BatchId): Promise<boolean> {
-    return this.#batch(id).cancel();
+    const isChanged = this.batch(id).cancel();
+    this.reports.onChange();
+    return isChanged;
   }
 
   async schedule(change: Change): Promise<void> {
@@ -130,8 +130,10 @@ export class Memory implements Backend {
   fail(job: SentJob, error: string): void {
     Object.assign(job, { state: "failed", error });
     const { queue } = job.message;
+    const { [ON_DEAD_LETTER_HEADER]: followUp, ...kept } = job.message.headers;
+    if (followUp) void this.send(deadLetterJob(followUp, job, cut(error)));
     const headers = {
-      ...job.message.headers,
+      ...kept,
       "x-dead-letter-reason": "rejected",
       "x-dead-letter-source": queue,
       "x-dead-letter-error": error,
@@ -160,18 +162,20 @@ export class Memory implements Backend {
 
   async close(): Promise<void> {}
 
-  #batch(id: BatchId): MemoryBatch {
+  /** Creates the batch if it is missing. */
+  batch(id: BatchId): MemoryBatch {
     const batch = this.#batches.get(keyOf(id)) ?? new MemoryBatch(id);
     this.#batches.set(keyOf(id), batch);
     return batch;
   }
 
-  #find({ queue, idempotencyKey }: Partial<JobMessage>): SentJob | undefined {
+  /** Returns the job that holds an idempotency key. */
+  find({ queue, idempotencyKey }: Partial<JobMessage>): SentJob | undefined {
     return this.sent.find(
       (job) =>
         job.message.queue === queue &&
         job.message.idempotencyKey === idempotencyKey &&
-        !this.#forgotten.has(job),
+        !this.forgotten.has(job),
     );
   }
 
@@ -183,6 +187,14 @@ export class Memory implements Backend {
       yield { id, tenant, payload: message.payload, ...(error && { error }) };
     }
   }
+}
+
+function deadLetterJob(followUp: string, { name, message }: SentJob, error: string): JobMessage {
+  const { queue, fairnessKey, payload: args } = message;
+  const ofApplication = Object.entries(message.headers).filter(([it]) => !OWN_HEADER.test(it));
+  const headers = { ...Object.fromEntries(ofApplication), [JOB_HEADER]: followUp };
+  const payload = `{"name":${JSON.stringify(name)},"args":${args},"error":${JSON.stringify(error)}}`;
+  return { queue, fairnessKey, headers, payload };
 }
 
 const keyOf = ({ queue, tenant, name }: BatchId) => JSON.stringify([queue, tenant, name]);
