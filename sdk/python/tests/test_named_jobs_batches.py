@@ -52,7 +52,8 @@ def test_a_cancellation_removes_earlier_and_later_jobs(app, sends_first):
     if sends_first:
         app.send(1)
     assert [app.batch.cancel(), app.batch.cancel()] == [True, False]
-    app.send(1, 2)
+    with pytest.raises(tanda.BatchCancelledError, match="'doc' was cancelled"):
+        app.send(1, 2)
     app.fake.drain()
     assert (app.batch.counts().removed, app.joined) == (2, [])
 

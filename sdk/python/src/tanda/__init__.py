@@ -26,23 +26,39 @@ from ._errors import (
 from ._future import Future
 from ._options import Options, State
 from .fila import PermanentError
-from .jobs import AsyncJob, AsyncJobs, Job, Jobs, Rate
+from .jobs import (
+    AsyncJob,
+    AsyncJobs,
+    BatchCancelledError,
+    Continuation,
+    Job,
+    JobCancelledError,
+    JobFailedError,
+    Jobs,
+    NoResultError,
+    Rate,
+)
 
 __version__ = "0.2.0"
 
 __all__ = [
     "AsyncJob",
     "AsyncJobs",
+    "BatchCancelledError",
     "ClosedError",
     "ConnectionLostError",
+    "Continuation",
     "Duration",
     "Future",
     "InvalidArgumentError",
     "Job",
+    "JobCancelledError",
+    "JobFailedError",
     "Jobs",
     "LeaseLostError",
     "ManagementError",
     "NackedError",
+    "NoResultError",
     "Options",
     "PermanentError",
     "ProtocolError",

@@ -15,6 +15,44 @@ async def scan(job: tanda.AsyncJob, folder: str) -> None:
     await job.delivery.postpone(1)
 
 
+@jobs.declare("count")
+def count(job: tanda.Job, text: str) -> int:
+    raise NotImplementedError
+
+
+@jobs.define("total")
+def total(job: tanda.Job) -> int:
+    assert job.batch
+    "".join(job.batch.results(count))  # error: arg-type
+    return sum(job.batch.results(count))
+
+
+@jobs.define("split")
+def split(job: tanda.Job, text: str) -> tanda.Continuation[int]:
+    job.progress(stage="reading")
+    return job.continue_with(map(count.message, text.split()), then=total.message())
+
+
+@async_jobs.define("measure")
+async def measure(job: tanda.AsyncJob) -> int | tanda.Continuation[int]:
+    assert job.batch
+    async for weight in job.batch.results(weigh):
+        len(weight)  # error: arg-type
+    return 0
+
+
+@async_jobs.declare("weigh")
+async def weigh(job: tanda.AsyncJob) -> int:
+    raise NotImplementedError
+
+
+async def read(handle: str) -> None:
+    jobs.result(handle, split, timeout=1).bit_length()
+    len(jobs.result(handle, split, timeout=1))  # error: arg-type
+    (await async_jobs.result(handle, measure, timeout=1)).bit_length()
+    len(await async_jobs.result(handle, measure, timeout=1))  # error: arg-type
+
+
 async def main() -> None:
     resize.send("a1")
     resize.options(tenant="acme").send(asset="a1", width=200)

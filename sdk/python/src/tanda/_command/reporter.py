@@ -75,7 +75,7 @@ class Reporter:
         return True
 
     def on_cancel(
-        self, key: int, cause: CancelCause, coroutine: Coroutine[Any, Any, None] | None
+        self, key: int, cause: CancelCause, coroutine: Coroutine[Any, Any, object] | None
     ) -> None:
         if job := self._jobs.get(key):
             job.has_timed_out |= cause == "timeout"

@@ -24,7 +24,7 @@ def threads_of_jobs(dump: str) -> list[str]:
     return [it for it in dump.split("\n\n") if any(frame in it for frame in _JOB_FRAMES)]
 
 
-def format_coroutine(coroutine: Coroutine[Any, Any, None]) -> str:
+def format_coroutine(coroutine: Coroutine[Any, Any, object]) -> str:
     """A suspended coroutine is on no thread's stack."""
 
     def frames(awaited: object) -> Iterator[tuple[FrameType, int]]:

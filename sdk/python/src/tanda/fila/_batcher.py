@@ -6,6 +6,7 @@ import struct
 from collections.abc import Callable
 from dataclasses import dataclass
 from math import inf
+from operator import attrgetter
 from time import monotonic
 
 from .._cancel import cancel_all
@@ -29,6 +30,9 @@ _BATCH_BYTES = 63 << 10
 _SMALL_MESSAGE_BYTES = 1 << 10
 # The end of a lease, or a worker's shutdown, can shorten the wait of any item.
 _DEADLINE_CHECK_INTERVAL = 1
+# An item's name, and the kind of its value.
+_TRAILER_BYTES = NAME.size + 1
+_VALUES = {Op.ACK: attrgetter("result"), Op.EXTEND_LEASE: attrgetter("progress")}
 
 Item = tuple[str, bytes, bool]
 """A queue, an encoded item, and whether the item may be repeated after an unknown outcome."""
@@ -54,19 +58,27 @@ class _Call[T]:
 class _Batch[T]:
     """The items of one request."""
 
-    __slots__ = ("batcher", "calls", "session", "size")
+    __slots__ = ("batcher", "calls", "session", "size", "values")
 
     def __init__(self, batcher: Batcher[T], session: FilaSession) -> None:
         self.batcher = batcher
         self.session = session
         self.calls: list[_Call[T]] = []
         self.size = 0
+        self.values: dict[int, bytes] = {}
+        """The encoded results or progress, by the index of their call."""
 
     def add(self, call: _Call[T]) -> bool:
         """Return False if the call needs another request."""
-        size = self.size + len(call.data) + (NAME.size if call.lease else 0)
+        size, value = self.size + len(call.data), b""
+        if lease := call.lease:
+            size += _TRAILER_BYTES
+            if (read := self.batcher._read_value) and (found := read(lease)):
+                size += len(value := self._encode_value(found, len(call.data)))
         if self.calls and (size > _BATCH_BYTES or len(self.calls) == _BATCH_ITEMS):
             return False
+        if value:
+            self.values[len(self.calls)] = value
         self.calls.append(call)
         self.size = size
         return True
@@ -81,6 +93,17 @@ class _Batch[T]:
         # The client's state must show a lost connection before a caller learns of it.
         asyncio.get_running_loop().call_soon(self.batcher._on_reply, self, error)
 
+    def _encode_value(self, value: wire.Value, item_bytes: int) -> bytes:
+        """The broker disconnects after a request above its limit, and so after each repeat."""
+        encoded, limit = wire.value(value), self.session.max_frame
+        size = wire.HEADER.size + 4 + item_bytes + _TRAILER_BYTES + len(encoded)
+        if size <= max(limit, _BATCH_BYTES):
+            return encoded
+        return wire.value(
+            f"the result has {len(value)} bytes, and does not fit the broker's frame limit of "
+            f"{limit}; raise that limit, or return less"
+        )
+
 
 class Batcher[T]:
     """Sends the items of one loop iteration together.
@@ -91,6 +114,7 @@ class Batcher[T]:
     def __init__(self, router: Router, op: Op, fields: str, build: Callable[..., T]) -> None:
         self._router = router
         self._op = op
+        self._read_value = _VALUES.get(op)
         self._result = struct.Struct(">B" + fields)
         self._build = build
         self._numbers = itertools.count()
@@ -258,15 +282,18 @@ class Batcher[T]:
         )
 
     def _send(self, batch: _Batch[T]) -> None:
-        items, names = [len(batch.calls).to_bytes(4)], []
+        items, trailer = [len(batch.calls).to_bytes(4)], []
         for call in batch.calls:
             items.append(call.data)
             if call.lease and batch.session.resumable:
-                names.append(call.lease.name)
+                trailer.append(call.lease.name)
             if call.on_sent:
                 call.on_sent()
+        if batch.values and trailer:
+            absent = wire.value(None)
+            trailer += (batch.values.get(it, absent) for it in range(len(batch.calls)))
         self._in_flight.add(batch)
-        batch.session.start(self._op, b"".join(items + names), batch)
+        batch.session.start(self._op, b"".join(items + trailer), batch)
 
     def _on_reply(self, sent: _Batch[T], reply: Reply | TandaError) -> None:
         self._in_flight.remove(sent)

@@ -56,6 +56,7 @@ class Envelope:
     redrives: int
     cancel_cause: CancelCause | None = None
     """Why the worker has cancelled the handler."""
+    _lease: Lease
 
     def __init__(self, reader: Reader) -> None:
         self._id = reader.take(16)

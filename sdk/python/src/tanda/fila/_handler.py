@@ -24,9 +24,9 @@ def check_handler(handler: object) -> None:
         raise InvalidArgumentError(f"the handler must take one delivery: {error}") from None
 
 
-def run_blocking[D](handler: Callable[[D], object], delivery: D) -> None:
+def run_blocking[D](handler: Callable[[D], object], delivery: D) -> object:
     if (result := handler(delivery)) is None:
-        return
+        return None
     while isinstance(result, concurrent.futures.Future | Future):
         result = result.result()
     if inspect.isawaitable(result):
@@ -37,17 +37,24 @@ def run_blocking[D](handler: Callable[[D], object], delivery: D) -> None:
             "await; use AsyncClient"
         )
     _refuse_lazy(result)
+    return result
 
 
-async def run_async[D](handler: Callable[[D], Awaitable[object]], delivery: D) -> None:
+async def run_async[D](handler: Callable[[D], Awaitable[object]], delivery: D) -> object:
     result = await handler(delivery)
+    return None if result is None else await resolve_async(result)
+
+
+async def resolve_async(result: object) -> object:
+    """Wait for the work that a handler's return value stands for."""
     while result is not None:
         if isinstance(result, concurrent.futures.Future):
             result = asyncio.wrap_future(result)
         if not inspect.isawaitable(result):
             _refuse_lazy(result)
-            return
+            break
         result = await result
+    return result
 
 
 def _refuse_lazy(result: object) -> None:

@@ -25,6 +25,7 @@ HUNG_AFTER = 5
 """The seconds after its time limit at which a handler counts as hung."""
 
 _SHORTEST_RENEWAL_INTERVAL = 0.01
+_PROGRESS_INTERVAL = 0.1
 
 
 class Runner(Protocol):
@@ -58,6 +59,9 @@ class Owner(Protocol):
 class Job:
     """Most handlers succeed before `due`. Their jobs need no timer and no task of their own."""
 
+    _progress_at = -inf
+    """The loop's time before which a new progress causes no renewal."""
+
     def __init__(
         self,
         context: JobContext,
@@ -84,7 +88,7 @@ class Job:
         self.span: ProcessSpan | None = None
         self._error: BaseException | None = None
         self._is_logged = False
-        self.coroutine: Coroutine[Any, Any, None] | None = None
+        self.coroutine: Coroutine[Any, Any, object] | None = None
         """The handler of an asyncio worker, while it runs."""
         self._ack: asyncio.Future[None] | None = None
         self._completion: asyncio.Future[None] | None = None
@@ -123,9 +127,11 @@ class Job:
     def on_removed(self) -> None:
         """Start a renewal, which finds the lease ended and cancels the handler."""
         self._is_removed = True
-        if self._woken:
-            resolve(self._woken, None)
-        self.supervise()
+        self._wake()
+
+    def on_progress(self) -> None:
+        with suppress(RuntimeError):  # The loop is closed.
+            self._loop.call_soon_threadsafe(self._wake)
 
     def cancel(self, cause: CancelCause) -> None:
         # Only a shutdown interrupts the cleanup after an earlier cancellation.
@@ -177,6 +183,11 @@ class Job:
         if self._completion is None:
             self._completion = self._ack
             self.handler.remove_done_callback(self._on_handled)
+
+    def _wake(self) -> None:
+        if self._woken:
+            resolve(self._woken, None)
+        self.supervise()
 
     async def _run(self) -> None:
         try:
@@ -255,25 +266,35 @@ class Job:
         delay = lease.duration / 3 if self._awaits_confirmation else lease.renewal_due - monotonic()
         return min(max(delay, _SHORTEST_RENEWAL_INTERVAL), self._context.renew_interval)
 
+    def _next_renewal(self) -> float:
+        if self._is_removed:
+            return -inf
+        return min(
+            self._renew_at, self._progress_at if self.delivery._lease.is_progress_due else inf
+        )
+
     async def _renew(self) -> None:
         """Extend the lease until the outcome is decided. Raise an error if the lease is lost."""
         while not self._decided.done():
             self._woken = self._loop.create_future()
-            delay = 0 if self._is_removed else self._renew_at - self._loop.time()
+            delay = max(self._next_renewal() - self._loop.time(), 0)
             either = self._decided, self._woken
             await asyncio.wait(either, timeout=delay, return_when=asyncio.FIRST_COMPLETED)
             if self.delivery._settled:
                 await self._decided
-            if not self._decided.done():
+            if not (self._decided.done() or self._woken.done()):
                 await self._renew_once()
                 self._renew_at = self._loop.time() + self._renewal_delay()
 
     async def _renew_once(self) -> None:
         delivery, lease = self.delivery, self.delivery._lease
+        if lease.progress:
+            self._progress_at = self._loop.time() + _PROGRESS_INTERVAL
         # A renewal must not undo a longer extension by the handler.
         remaining = lease.deadline - monotonic()
         if (delivery._extending and remaining > 0) or self._awaits_confirmation:
             return
+        lease.is_progress_due = False
         try:
             # A reconnect can take longer than the rest of the lease.
             async with asyncio.timeout(remaining):

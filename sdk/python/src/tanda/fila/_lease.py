@@ -17,6 +17,8 @@ _MAX_ABANDONED = 1024
 
 class Holder(Protocol):
     def on_removed(self) -> None: ...
+    def on_progress(self) -> None:
+        """Any thread may call this."""
 
 
 class Lease:
@@ -32,9 +34,12 @@ class Lease:
         "is_answered",
         "is_of_worker",
         "is_persistent",
+        "is_progress_due",
         "job",
         "nacked",
         "name",
+        "progress",
+        "result",
     )
 
     def __init__(self, delivery: object, name: bytes, leased_ms: int, expires_ms: int) -> None:
@@ -54,6 +59,11 @@ class Lease:
         """Whether requests are repeated for as long as the lease may be held."""
         self.nacked = False
         """A nack may have reached the broker, so no further request may start."""
+        self.result: wire.Value | None = None
+        """What the ack carries."""
+        self.progress: bytes | None = None
+        """What each extension carries."""
+        self.is_progress_due = False
         self._offset = now - leased_ms / 1000
         self._expires_ms = expires_ms
 
@@ -74,6 +84,13 @@ class Lease:
     def allows_request(self, resumable: bool) -> bool:
         """A restart prolongs a lease, but only a request with a name can safely rely on that."""
         return not self.ended if resumable else self.held
+
+    def send_progress(self) -> None:
+        """Ask for an early renewal, if there is a progress to carry. Any thread may call this."""
+        if self.progress and not self.is_progress_due:
+            self.is_progress_due = True
+            if job := self.job and self.job():
+                job.on_progress()
 
     def on_extended(self, start: float, seconds: float, expires_ms: int) -> None:
         # The broker applied the extension between `start` and now, whatever its clock says.

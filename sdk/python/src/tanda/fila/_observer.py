@@ -41,7 +41,7 @@ class Observer(Protocol):
         """
 
     def on_cancel(
-        self, key: int, cause: CancelCause, coroutine: Coroutine[Any, Any, None] | None
+        self, key: int, cause: CancelCause, coroutine: Coroutine[Any, Any, object] | None
     ) -> None:
         """The worker is about to cancel the handler, which is `coroutine` or runs on a thread."""
 

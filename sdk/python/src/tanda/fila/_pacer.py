@@ -35,7 +35,7 @@ class Pacer:
                 self._used = 0
 
     @types.coroutine
-    def run(self, handler: Coroutine[Any, Any, None]) -> Generator[Any]:
+    def run(self, handler: Coroutine[Any, Any, object]) -> Generator[Any]:
         """Await `handler`, which waits for a turn each time that it resumes."""
         error: BaseException | None = None
         while True:

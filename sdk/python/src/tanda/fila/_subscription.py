@@ -206,6 +206,8 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
                 session.send(Op.CANCEL_CONSUME, self._id)
             raise
         self._session = session
+        for delivery in self._handling:  # A new leader does not know the progress.
+            delivery._lease.send_progress()
         hint = _hint(reply) if session.has_http_hints else ""
         self._leader = self._router.on_subscribed(self.queue, session, hint, self._changed.set)
 

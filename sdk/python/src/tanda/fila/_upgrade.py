@@ -17,6 +17,8 @@ _USE_ADDRESSES = "pass the address of the Fila listener as `addresses`"
 class UpgradeExchange:
     """One request and its response."""
 
+    protocol = "fila"
+
     def __init__(self, upgrade: Upgrade, address: str, *, secure: bool) -> None:
         self._upgrade = upgrade
         # A proxy's virtual host may not match a name with the default port.
@@ -30,7 +32,7 @@ class UpgradeExchange:
             f"GET {self._upgrade.path} HTTP/1.1",
             f"Host: {self._host}",
             "Connection: upgrade",
-            "Upgrade: fila",
+            f"Upgrade: {self.protocol}",
         ]
         if authorization := f"Bearer {key}" if key else self._upgrade.authorization:
             lines.append(f"Authorization: {authorization}")

@@ -167,6 +167,16 @@ def blob(value: bytes | str) -> bytes:
     return _unsigned(4, len(data)) + data
 
 
+type Value = bytes | str
+"""A result or a progress as JSON, or a text that says why there is no result."""
+
+
+def value(content: Value | None) -> bytes:
+    if content is None:
+        return b"\0"
+    return (b"\2" if isinstance(content, str) else b"\1") + blob(content)
+
+
 def optional[T](encode: Callable[[T], bytes], value: T | None) -> bytes:
     return b"\0" if value is None else b"\1" + encode(value)
 

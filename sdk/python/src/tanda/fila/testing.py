@@ -17,7 +17,7 @@ from . import _wire as wire
 from ._blocking import Delivery
 from ._delivery import COOLDOWN_PREFIX, POSTPONE_PREFIX, REJECT_PREFIX, REQUEUE, AsyncDelivery
 from ._handler import check_handler, run_async, run_blocking
-from ._lease import lease_lost
+from ._lease import Lease, lease_lost
 from ._message import Message, encode_message
 
 __all__ = ["AsyncFakeDelivery", "FakeDelivery", "Settlement"]
@@ -57,6 +57,7 @@ class AsyncFakeDelivery(AsyncDelivery):
         self.attempt, self.redrives = attempt, 0
         self._enqueued_ms = self._leased_ms = round(time() * 1000)
         self._expires_ms = self._leased_ms + _LEASE_MS
+        self._lease = Lease(self, b"", self._leased_ms, self._expires_ms)
         self._settled = False
         self.settlement = None
         self.extensions = []

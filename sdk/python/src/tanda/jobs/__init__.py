@@ -14,14 +14,16 @@
 
 from ._asyncio import AsyncDefinition, AsyncJobs
 from ._blocking import Definition, Jobs
-from ._control import JobState, StoredJob
-from ._job import AsyncJob, FinishedBatch, Job
+from ._control import StoredJob
+from ._errors import BatchCancelledError, JobCancelledError, JobFailedError, NoResultError
+from ._job import AsyncJob, Continuation, FinishedBatch, Job
 from ._limits import Rate
 from ._many import SendManyError
 from ._middleware import Middleware, Send
 from ._named_batch import AsyncNamedBatch, NamedBatch
-from ._registry import Sent
+from ._report import JobState, PartCounts, Report
 from ._schedules import Cron, Every, ScheduleEntry
+from ._sent import Sent
 from ._spec import DefineOptions, SendOptions
 from ._worker import AsyncWorker, Worker, WorkerOptions
 
@@ -31,17 +33,24 @@ __all__ = [
     "AsyncJobs",
     "AsyncNamedBatch",
     "AsyncWorker",
+    "BatchCancelledError",
+    "Continuation",
     "Cron",
     "DefineOptions",
     "Definition",
     "Every",
     "FinishedBatch",
     "Job",
+    "JobCancelledError",
+    "JobFailedError",
     "JobState",
     "Jobs",
     "Middleware",
     "NamedBatch",
+    "NoResultError",
+    "PartCounts",
     "Rate",
+    "Report",
     "ScheduleEntry",
     "Send",
     "SendManyError",

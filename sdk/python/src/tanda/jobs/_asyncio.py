@@ -3,32 +3,39 @@
 import asyncio
 import ssl
 import weakref
-from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Concatenate, Self, Unpack
+from collections.abc import AsyncGenerator, Iterable, Sequence
+from functools import partial
+from math import inf
+from typing import Any, Self, Unpack, overload
 
 from .._arguments import Duration, Key
 from .._token import TokenCallback
 from ..fila import Message
 from ..fila._run import Group, run_async_group
 from ..management import AsyncManagement, JobBatch
-from ._batch import Batch, with_batch_tenant
-from ._control import JobState, StoredJob
+from ._batch import Batch, unless_cancelled, with_batch_tenant
+from ._continuations import AsyncContinuations
+from ._control import StoredJob
+from ._decorators import AsyncDecorator, AsyncStubDecorator
 from ._endpoint import client_arguments
-from ._job import AsyncJob
 from ._many import Windows
 from ._middleware import Middleware, nested_async
 from ._named_batch import AsyncNamedBatch, BatchId
 from ._outgoing import Outgoing, TenantRule
-from ._polling import Polling
-from ._registry import Registry, Sent
+from ._registry import Registry
+from ._report import JobState, Report
 from ._schedules import ScheduleEntry, ScheduleList, When
 from ._sender import AsyncSender
+from ._sent import Sent
 from ._spec import BaseDefinition, DefineOptions, Spec, check_names, require_name
+from ._watch import AsyncWatch
+from ._watch_session import WatchDialer
+from ._watchers import AsyncWatcher
 from ._worker import AsyncWorker, WorkerOptions
 
 
 class AsyncJobs(Registry):
-    """`Jobs` for asyncio. Each event loop that uses it has its own connection."""
+    """`Jobs` for asyncio. Each event loop that uses it has its own connections."""
 
     def __init__(
         self,
@@ -50,19 +57,18 @@ class AsyncJobs(Registry):
         """A client with the same login, for job controls, batches and schedules."""
         super().__init__(self.management._inner, middleware, check_arguments)
         self._sender = AsyncSender(fila, self.management, self._queues, reconnect_wait)
+        dialer = partial(WatchDialer, self.management._inner, token, http["tls"])
+        self._watcher = AsyncWatcher(self.management, self._reports, dialer)
+        self._continuations = AsyncContinuations(self)
         self._workers: weakref.WeakSet[AsyncWorker] = weakref.WeakSet()
 
-    def define[**P](
-        self, name: str, **options: Unpack[DefineOptions]
-    ) -> Callable[[Callable[Concatenate[AsyncJob, P], Awaitable[object]]], AsyncDefinition[P]]:
+    def define(self, name: str, **options: Unpack[DefineOptions]) -> AsyncDecorator:
         """See `Jobs.define`. The handler is a coroutine function that takes an `AsyncJob`."""
         require_name("the job's name", name)
         check_names(options, DefineOptions)
         return lambda handler: AsyncDefinition(self, self._add(Spec(name, handler, **options)))
 
-    def declare[**P](
-        self, name: str, **options: Unpack[DefineOptions]
-    ) -> Callable[[Callable[Concatenate[AsyncJob, P], object]], AsyncDefinition[P]]:
+    def declare(self, name: str, **options: Unpack[DefineOptions]) -> AsyncStubDecorator:
         """See `Jobs.declare`."""
         require_name("the job's name", name)
         check_names(options, DefineOptions)
@@ -97,23 +103,42 @@ class AsyncJobs(Registry):
         """See `Jobs.send_batch`."""
         jobs = [await self._chain.prepare_once_async(it) for it in messages]
         then = then and with_batch_tenant(await self._chain.prepare_once_async(then), jobs)
-        return await self._sender.send_batch(Batch(name, jobs, then, always))
+        return unless_cancelled(await self._sender.send_batch(Batch(name, jobs, then, always)))
 
     def batch(self, job: BaseDefinition[...], name: Key, *, tenant: Key) -> AsyncNamedBatch:
         """See `Jobs.batch`."""
         return AsyncNamedBatch(self, BatchId.of(job.queue, name, tenant))
 
+    async def inspect(self, handle: str) -> Report:
+        """See `Jobs.inspect`."""
+        return await self._sender.in_thread(self._reports.read, handle)
+
     async def status(self, handle: str) -> JobState:
         """See `Jobs.status`."""
-        return await self._sender.in_thread(self._control.status, handle)
+        return (await self.inspect(handle)).state
+
+    def watch(self, handle: str, timeout: Duration = inf) -> AsyncGenerator[Report]:
+        """See `Jobs.watch`. Use it with `async for`."""
+        return AsyncWatch(handle, timeout, follows_changes=True).reports(self._watcher)
 
     async def wait(self, handle: str, timeout: Duration) -> JobState:
         """See `Jobs.wait`."""
-        return await Polling(timeout).run_async(lambda: self.status(handle))
+        return (await self._final_report(handle, timeout)).state
+
+    @overload
+    async def result(self, handle: str, *, timeout: Duration) -> Any: ...
+    @overload
+    async def result[R](
+        self, handle: str, definition: AsyncDefinition[..., R], *, timeout: Duration
+    ) -> R: ...
+    async def result(self, handle: str, definition: object = None, *, timeout: Duration) -> Any:
+        """See `Jobs.result`."""
+        read = self._result_reader(definition)
+        return read(await self._final_report(handle, timeout))
 
     async def cancel(self, handle: str, *, force: bool = False, forget_key: bool = False) -> bool:
         """See `Jobs.cancel`."""
-        return await self._sender.in_thread(self._control.cancel, handle, force, forget_key)
+        return await self._sender.in_thread(self._reports.cancel, handle, force, forget_key)
 
     async def set_schedules(
         self, application: str, schedules: Iterable[ScheduleEntry]
@@ -140,12 +165,13 @@ class AsyncJobs(Registry):
         return worker
 
     async def close(self, timeout: Duration = 10) -> None:
-        """See `Jobs.close`. The call closes the workers and the connection of this event loop."""
+        """See `Jobs.close`. The call closes the workers and the connections of this event loop."""
         loop = asyncio.get_running_loop()
         if workers := [it for it in self._workers if it._task.get_loop() is loop]:
             for worker in workers:
                 worker.stop()
             await asyncio.wait([it._task for it in workers])
+        await self._watcher.close()
         await self._sender.close(timeout)
 
     async def __aenter__(self) -> Self:
@@ -153,6 +179,9 @@ class AsyncJobs(Registry):
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()
+
+    async def _final_report(self, handle: str, timeout: Duration) -> Report:
+        return await AsyncWatch(handle, timeout, follows_changes=False).final_report(self._watcher)
 
     async def _send(self, message: Message, rule: TenantRule) -> Sent:
         if self._chain.changes_nothing(rule):
@@ -166,7 +195,7 @@ class AsyncJobs(Registry):
         return Sent(message, receipt)
 
 
-class AsyncDefinition[**P](BaseDefinition[P]):
+class AsyncDefinition[**P, R = Any](BaseDefinition[P, R]):
     """A named job, as `AsyncJobs.define` returns it."""
 
     def __init__(self, jobs: AsyncJobs, spec: Spec) -> None:

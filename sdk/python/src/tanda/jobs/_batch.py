@@ -6,10 +6,11 @@ from typing import Any
 from .._arguments import Key, invalid, to_key
 from .._errors import InvalidArgumentError
 from ..fila import Message
-from ..management import FinalJob
+from ..management import FinalJob, JobBatch
+from ._errors import BatchCancelledError
 from ._format import BATCH_HEADER
 from ._outgoing import tenant_of, with_tenant
-from ._queues import Queues
+from ._queues import UPGRADE_ADVICE, Queues
 from ._wait import Wait
 
 
@@ -41,7 +42,11 @@ class Batch:
         """Create the missing queues, and return the arguments of `send_job_batch`. It blocks."""
         start, label = monotonic(), {BATCH_HEADER: self.name}
         for queue in {self.queue, (self.then or self).queue}:
-            queues.ensure(queue, start, wait)
+            settings = queues.ensure(queue, start, wait)
+            if self.then and not self.always and not settings.has_reports:
+                raise InvalidArgumentError(
+                    f"the broker would run the final job even if a job has failed; {UPGRADE_ADVICE}"
+                )
         queues.adapt(Message(self.queue, b"", headers=label), wait)  # An empty batch needs it too.
         then = self.then and queues.adapt(self.then, wait)
         return {
@@ -52,6 +57,15 @@ class Batch:
             "then": then
             and FinalJob(then.queue, then.payload, headers=then.headers, always=self.always),
         }
+
+
+def unless_cancelled(closed: JobBatch) -> JobBatch:
+    if closed.state == "cancelled":
+        raise BatchCancelledError(
+            f"the batch {closed.name!r} was cancelled, so the broker removes its jobs; use another "
+            "name to send them again"
+        )
+    return closed
 
 
 def with_batch_tenant(then: Message, messages: list[Message]) -> Message:

@@ -1,28 +1,35 @@
 """Named jobs for blocking code."""
 
-import inspect
 import ssl
 import weakref
-from collections.abc import Callable, Iterable, Sequence
-from typing import Concatenate, Self, Unpack
+from collections.abc import Callable, Generator, Iterable, Sequence
+from functools import partial
+from inspect import iscoroutinefunction
+from math import inf
+from typing import Any, Self, Unpack, overload
 
 from .._arguments import Duration, Key, invalid
 from ..fila import Message, Receipt
 from ..fila._run import Group, run_group
 from ..management import JobBatch, Management
-from ._batch import Batch, with_batch_tenant
-from ._control import JobState, StoredJob
+from ._batch import Batch, unless_cancelled, with_batch_tenant
+from ._continuations import Continuations
+from ._control import StoredJob
+from ._decorators import Decorator
 from ._endpoint import client_arguments
-from ._job import Job
 from ._many import Windows
 from ._middleware import Middleware, nested
 from ._named_batch import BatchId, NamedBatch
 from ._outgoing import Outgoing, TenantRule
-from ._polling import Polling
-from ._registry import Registry, Sent
+from ._registry import Registry
+from ._report import JobState, Report
 from ._schedules import ScheduleEntry, ScheduleList, When
 from ._sender import Sender
+from ._sent import Sent
 from ._spec import BaseDefinition, DefineOptions, Spec, check_names, require_name
+from ._watch import BlockingWatch
+from ._watch_session import WatchDialer
+from ._watchers import Watcher
 from ._worker import Worker, WorkerOptions
 
 
@@ -38,7 +45,8 @@ class Jobs(Registry):
         addresses: The Fila listeners, for a broker or a proxy that refuses HTTP upgrades.
         tls: The CAs and the client certificate.
         middleware: Wraps each send and each run. The first is the outermost.
-        check_arguments: Whether a send fails if the handler would not get its arguments.
+        check_arguments: Whether a send fails if the handler would not get its arguments, and
+            whether a worker checks each result in the same way.
         reconnect_wait: Limits the whole wait of a send: for the connection, the queue's settings,
             its creation and the confirmation. By default, each of these steps waits up to 10 s
             for a broker, and a broker that answers pings has 60 s to confirm.
@@ -64,30 +72,29 @@ class Jobs(Registry):
         """A client with the same login, for job controls, batches and schedules."""
         super().__init__(self.management, middleware, check_arguments)
         self._sender = Sender(fila, self.management, self._queues, reconnect_wait)
+        dialer = partial(WatchDialer, self.management, token, http["tls"])
+        self._watcher = Watcher(self.management, self._reports, dialer)
+        self._continuations = Continuations(self)
         self._workers: weakref.WeakSet[Worker] = weakref.WeakSet()
 
-    def define[**P](
-        self, name: str, **options: Unpack[DefineOptions]
-    ) -> Callable[[Callable[Concatenate[Job, P], object]], Definition[P]]:
+    def define(self, name: str, **options: Unpack[DefineOptions]) -> Decorator:
         """Decorate the handler of the job `name`; see `tanda.jobs.DefineOptions`.
 
         The handler's parameters after the `Job` are the job's arguments. Returning completes the
-        job, and raising fails the attempt. `PermanentError` skips the retries. A body of only
-        `...` has the effect of `declare`.
+        job, and a tracked job keeps the return value as its result. Raising fails the attempt, and
+        `PermanentError` skips the retries. A body of only `...` has the effect of `declare`.
         """
         require_name("the job's name", name)
         check_names(options, DefineOptions)
 
-        def decorate(handler: Callable[Concatenate[Job, P], object]) -> Definition[P]:
-            if inspect.iscoroutinefunction(handler):
+        def decorate(handler: Callable[..., object]) -> Any:
+            if iscoroutinefunction(handler):
                 raise invalid("the handler", handler, "use AsyncJobs for a coroutine function")
             return Definition(self, self._add(Spec(name, handler, **options)))
 
         return decorate
 
-    def declare[**P](
-        self, name: str, **options: Unpack[DefineOptions]
-    ) -> Callable[[Callable[Concatenate[Job, P], object]], Definition[P]]:
+    def declare(self, name: str, **options: Unpack[DefineOptions]) -> Decorator:
         """Like `define`, for a job that another program runs. Workers and the fake skip it."""
         require_name("the job's name", name)
         check_names(options, DefineOptions)
@@ -130,11 +137,12 @@ class Jobs(Registry):
         or were removed.
 
         If a send fails, the call raises its error and does not close the batch. If all jobs have
-        idempotency keys, the call is safe to repeat.
+        idempotency keys, the call is safe to repeat. A name that a cancellation has blocked raises
+        `BatchCancelledError`.
         """
         jobs = [self._chain.prepare_once(it) for it in messages]
         then = then and with_batch_tenant(self._chain.prepare_once(then), jobs)
-        return self._sender.send_batch(Batch(name, jobs, then, always))
+        return unless_cancelled(self._sender.send_batch(Batch(name, jobs, then, always)))
 
     def batch(self, job: BaseDefinition[...], name: Key, *, tenant: Key) -> NamedBatch:
         """Return the batch `name` in the queue of the definition `job`, without I/O.
@@ -143,24 +151,45 @@ class Jobs(Registry):
         """
         return NamedBatch(self, BatchId.of(job.queue, name, tenant))
 
+    def inspect(self, handle: str) -> Report:
+        """Return the present state, progress, result and error of a tracked job."""
+        return self._reports.read(handle)
+
     def status(self, handle: str) -> JobState:
-        """Return the state of a tracked job. It is `unknown` after the queue's `dedup-window`."""
-        return self._control.status(handle)
+        """Return the `state` of the job's report."""
+        return self.inspect(handle).state
+
+    def watch(self, handle: str, timeout: Duration = inf) -> Generator[Report]:
+        """Yield the present report and its changes, up to the final state.
+
+        A slow reader gets only the latest report. The watch continues through an outage. After
+        `timeout`, it raises the built-in `TimeoutError`, and the job continues.
+        """
+        return BlockingWatch(handle, timeout, follows_changes=True).reports(self._watcher)
 
     def wait(self, handle: str, timeout: Duration) -> JobState:
-        """Return the final state of a tracked job, which may be `unknown`; see `status`.
+        """Return the final state of a tracked job, which may be `unknown`; see `watch`."""
+        return self._final_report(handle, timeout).state
 
-        The call polls, also through an outage. After `timeout`, it raises the built-in
-        `TimeoutError`, and the job continues.
+    @overload
+    def result(self, handle: str, *, timeout: Duration) -> Any: ...
+    @overload
+    def result[R](self, handle: str, definition: Definition[..., R], *, timeout: Duration) -> R: ...
+    def result(self, handle: str, definition: object = None, *, timeout: Duration) -> Any:
+        """Wait like `wait`, and return the result: decoded by the definition, or as plain JSON.
+
+        The call raises `JobFailedError`, `JobCancelledError` or `NoResultError` if there is none.
         """
-        return Polling(timeout).run(lambda: self.status(handle))
+        read = self._result_reader(definition)
+        return read(self._final_report(handle, timeout))
 
     def cancel(self, handle: str, *, force: bool = False, forget_key: bool = False) -> bool:
-        """Remove a tracked job, or return False if it is gone. A running job needs `force`.
+        """Remove a tracked job with its continuation, or return False if nothing is left of it.
 
-        `forget_key` frees the job's idempotency key, so that the job can be sent again.
+        A running job needs `force`, but running parts do not. `forget_key` frees the job's
+        idempotency key, so that the job can be sent again.
         """
-        return self._control.cancel(handle, force, forget_key)
+        return self._reports.cancel(handle, force, forget_key)
 
     def set_schedules(self, application: str, schedules: Iterable[ScheduleEntry]) -> list[str]:
         """Set all schedules of an application. Call this in a deployment, and not in a worker.
@@ -200,13 +229,14 @@ class Jobs(Registry):
     def close(self, timeout: Duration = 10) -> None:
         """Stop the workers, wait up to `timeout` for pending sends, and disconnect.
 
-        A later call connects again.
+        Open watches and waits raise `ClosedError`. A later call connects again.
         """
         for worker in (workers := list(self._workers)):
             worker.stop()
         for worker in workers:
             if worker._thread.is_alive():
                 worker._thread.join()
+        self._watcher.close()
         self._sender.close(timeout)
 
     def __enter__(self) -> Self:
@@ -214,6 +244,9 @@ class Jobs(Registry):
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    def _final_report(self, handle: str, timeout: Duration) -> Report:
+        return BlockingWatch(handle, timeout, follows_changes=False).final_report(self._watcher)
 
     def _create_worker(self, options: WorkerOptions) -> Worker:
         arguments = self._worker_arguments(options)
@@ -233,7 +266,7 @@ class Jobs(Registry):
         return Sent(message, receipt)
 
 
-class Definition[**P](BaseDefinition[P]):
+class Definition[**P, R = Any](BaseDefinition[P, R]):
     """A named job, as `Jobs.define` returns it. Its methods take the handler's arguments."""
 
     def __init__(self, jobs: Jobs, spec: Spec) -> None:

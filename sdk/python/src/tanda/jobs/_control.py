@@ -1,4 +1,4 @@
-"""Schedules, finds, cancels and lists jobs over the HTTP API. Its calls block."""
+"""Schedules and lists jobs, and cancels batches, over the HTTP API. Its calls block."""
 
 import builtins
 from base64 import b64decode
@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from itertools import islice
 from time import monotonic
-from typing import Any, Literal
+from typing import Any
 from urllib.parse import urlencode
 from uuid import UUID
 
@@ -15,31 +15,14 @@ from .._arguments import Key, require_count, to_key
 from .._errors import ManagementError, TandaError
 from ..fila import Message
 from ..management import JobBatch, Management
-from ._format import APPLICATION_HEADER, NAME_HEADER, Handle
+from ._format import APPLICATION_HEADER, NAME_HEADER
+from ._lookup import dead_letter_error
 from ._named_batch import BatchId
-from ._queues import Queues, QueueSettings, is_missing_queue
+from ._queues import Queues, is_missing_queue
 from ._schedules import Cron, Every, Existing, ScheduleEntry, ScheduleList
 from ._spec import Spec
 
-JobState = Literal["waiting", "running", "completed", "failed", "cancelled", "unknown"]
-
-_ABSENT = "message_not_found", "queue_not_found"
-_STATES: dict[str, JobState] = {
-    "leased": "running",
-    "deciding": "running",
-    "dead_lettering": "failed",
-}
-_OUTCOMES: dict[str, JobState] = {
-    "completed": "completed",
-    "delivered": "completed",
-    "dead_lettered": "failed",
-    "failed": "failed",
-    "expired": "failed",
-    "dropped": "failed",
-    "purged": "cancelled",
-    "cancelled": "cancelled",
-    "replaced": "cancelled",
-}
+_NOT_WAITING = "leased", "deciding", "dead_lettering"
 _PAGE_SIZE = 100
 _PAYLOAD_BYTES = 1 << 20
 
@@ -82,29 +65,6 @@ class Control:
                     raise
         return [it.name for it in obsolete]
 
-    def status(self, handle: str) -> JobState:
-        queue, _, key = parsed = Handle.parse(handle)
-        try:
-            info = self._management.show(queue, key, outcome=True, **self._selector(parsed))
-        except ManagementError as error:
-            if error.code not in _ABSENT:
-                raise
-            return "unknown"
-        if info.message is None:
-            return _OUTCOMES.get(info.outcome.kind, "unknown") if info.outcome else "unknown"
-        return _STATES.get(info.message["state"], "waiting") if info.queue == queue else "failed"
-
-    def cancel(self, handle: str, force: bool, forget_key: bool) -> bool:
-        queue, _, key = parsed = Handle.parse(handle)
-        try:
-            selector = self._selector(parsed)
-            self._management.cancel(queue, key, force=force, forget_key=forget_key, **selector)
-        except ManagementError as error:
-            if error.code not in _ABSENT:
-                raise
-            return False
-        return True
-
     def batch_counts(self, batch: BatchId) -> JobBatch | None:
         try:
             return self._management.job_batch(batch.queue, batch.name, fairness_key=batch.tenant)
@@ -128,7 +88,7 @@ class Control:
         require_count("limit", limit)
         query = {} if tenant is None else {"fairness_key": to_key("tenant", tenant)}
         try:
-            queue = self._settings(spec.queue).dead_letter_queue if failed else spec.queue
+            queue = self._queues.recent(spec.queue).dead_letter_queue if failed else spec.queue
             if queue is None:
                 raise TandaError(
                     f"the queue {spec.queue!r} has no dead-letter queue that this login may read; "
@@ -138,7 +98,7 @@ class Control:
                 _stored(spec, it, failed)
                 for name in spec.names
                 for it in self._peek(queue, query | {"header": f"{NAME_HEADER}:{name}"})
-                if failed or it["state"] not in _STATES
+                if failed or it["state"] not in _NOT_WAITING
             )
             return list(islice(found, limit))
         except ManagementError as error:
@@ -204,20 +164,11 @@ class Control:
             if query["cursor"] is None:
                 return
 
-    def _selector(self, handle: Handle) -> dict[str, Any]:
-        needs_tenant = self._settings(handle.queue).lookup_needs_fairness_key
-        return {"by": "idempotency_key", "fairness_key": handle.tenant if needs_tenant else None}
-
-    def _settings(self, queue: str) -> QueueSettings:
-        queues = self._queues
-        return queues.cached(queue) or queues.settings(queue, monotonic())
-
 
 def _stored(spec: Spec, message: Any, failed: bool) -> StoredJob:
     try:
         args = spec.signature.decode(b64decode(message["payload"]))
     except ValueError:
         args = None
-    cause = (failed and message.get("dead_letter")) or {}
-    error = cause.get("error") or cause.get("reason")
+    error = dead_letter_error(message) if failed else None
     return StoredJob(UUID(message["id"]), spec.name, message["fairness_key"], args, error)

@@ -8,14 +8,18 @@ from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from math import inf
+from typing import Any
 
 from .._log import Log
 from ..fila import AsyncDelivery, Delivery, PermanentError
-from ..fila._handler import run_async, run_blocking
+from ..fila._delivery import Envelope
+from ..fila._handler import resolve_async, run_async, run_blocking
 from ..fila._plan import Plan
+from ..fila._wire import Value
 from ._codec import UnknownField
-from ._format import NAME_HEADER
-from ._job import AsyncJob, Job, current_tenant
+from ._continuations import AsyncContinuations, Continuations
+from ._format import CONTINUED_HEADER, NAME_HEADER, TRACK_HEADER
+from ._job import AsyncJob, Continuation, Job, current_tenant
 from ._middleware import Middleware, nested, nested_async
 from ._queues import QueueSettings
 from ._spec import Spec
@@ -24,11 +28,17 @@ from ._tenant_runs import TenantRuns
 _UNKNOWN_DELAY = 8, 12
 _UNWRAPPED = nullcontext()
 """It takes less CPU time than an empty stack of middleware."""
+_SUPPRESSED = object()
+"""Stands for the result of a handler whose error a middleware has suppressed."""
 _OVERLAP = 1, "an earlier run of the unique job has not returned"
 
 
 class Dispatcher:
     """Its handlers raise each failure, which the Fila worker logs and settles."""
+
+    _continuations: Any = None
+    """It is of the same kind as the handlers, blocking or asyncio."""
+    _check_results = True
 
     def __init__(
         self, queue: str, specs: Iterable[Spec], middleware: Sequence[Middleware], runs: TenantRuns
@@ -46,6 +56,12 @@ class Dispatcher:
         """The unique jobs whose handlers have not returned, by their keys."""
         self._log = Log()
 
+    def connect(
+        self, continuations: Continuations | AsyncContinuations, *, check_results: bool
+    ) -> None:
+        self._continuations = continuations
+        self._check_results = check_results
+
     def configure(self, settings: QueueSettings) -> None:
         self._ceiling = settings.max_attempts or inf
         self._unique_header = settings.unique_header
@@ -54,6 +70,8 @@ class Dispatcher:
     def handle(self, delivery: Delivery) -> object:
         if (spec := self._specs.get(delivery.headers.get(NAME_HEADER, ""))) is None:
             return delivery.postpone(*postponement(delivery, _unknown_name(delivery), self._log))
+        if CONTINUED_HEADER in delivery.headers and self._continuations.is_closed(delivery):
+            return None
         try:
             job = self._begin(spec, delivery)
         except UnknownField as error:
@@ -62,35 +80,66 @@ class Dispatcher:
         key = self._unique_key(delivery)
         if not self._enter(job, key):
             return delivery.postpone(*_OVERLAP)
+        result: object = _SUPPRESSED
         try:
             with nested(it.run(job) for it in self._middleware) if self._middleware else _UNWRAPPED:
-                run_blocking(partial(spec.handler, **job.args), job)
+                result = run_blocking(partial(spec.handler, **job.args), job)
+            if type(result) is Continuation:
+                if not (delivery.cancel_cause or delivery._inner._settled):
+                    self._continuations.send(delivery, result)
+            elif TRACK_HEADER in delivery.headers:
+                self._keep_result(spec, delivery, result)
         finally:
             self._leave(job, key)
         return None
 
-    def handle_async(self, delivery: AsyncDelivery) -> Awaitable[object]:
-        """Not a coroutine function, which saves a coroutine for each job."""
-        if (spec := self._specs.get(delivery.headers.get(NAME_HEADER, ""))) is None:
+    async def handle_async(self, delivery: AsyncDelivery) -> object:
+        headers = delivery.headers
+        if (spec := self._specs.get(headers.get(NAME_HEADER, ""))) is None:
             return delivery.postpone(*postponement(delivery, _unknown_name(delivery), self._log))
+        if CONTINUED_HEADER in headers and await self._continuations.is_closed(delivery):
+            return None
         try:
             job = self._begin(spec, delivery)
         except UnknownField as error:
             reason = unknown_argument(delivery, error)
             return delivery.postpone(*postponement(delivery, reason, self._log))
-        is_plain = not (self._middleware or job.tenant or self._unique_header in delivery.headers)
-        return _start(spec, job) if is_plain else self._run_wrapped(spec, job)
+        # Most jobs need neither a middleware nor any bookkeeping, and have no result to send.
+        if self._middleware or job.tenant or self._unique_header in headers:
+            await self._run_wrapped(spec, job)
+        elif (result := await _start(spec, job)) is not None or TRACK_HEADER in headers:
+            await self._finish_async(spec, delivery, await resolve_async(result))
+        return None
 
     async def _run_wrapped(self, spec: Spec, job: AsyncJob) -> None:
-        key = self._unique_key(job.delivery)
+        key = self._unique_key(delivery := job.delivery)
         if not self._enter(job, key):
-            return await job.delivery.postpone(*_OVERLAP)
+            return await delivery.postpone(*_OVERLAP)
         scopes = (it.run(job) for it in self._middleware)
+        result: object = _SUPPRESSED
         try:
             async with nested_async(scopes) if self._middleware else _UNWRAPPED:
-                return await run_async(partial(_start, spec), job)
+                result = await run_async(partial(_start, spec), job)
+            if result is not None or TRACK_HEADER in delivery.headers:
+                await self._finish_async(spec, delivery, result)
         finally:
             self._leave(job, key)
+        return None
+
+    async def _finish_async(self, spec: Spec, delivery: AsyncDelivery, result: object) -> None:
+        if type(result) is Continuation:
+            if not (delivery.cancel_cause or delivery._settled):
+                await self._continuations.send(delivery, result)
+        elif TRACK_HEADER in delivery.headers:
+            self._keep_result(spec, delivery, result)
+
+    def _keep_result(self, spec: Spec, delivery: Envelope, result: object) -> None:
+        """The worker adds it to the ack."""
+        if result is _SUPPRESSED:
+            value: Value = "a middleware has suppressed the handler's error"
+        elif isinstance(value := spec.return_type.encode(result, check=self._check_results), str):
+            self._log.warning("%s completes without a result: %s", delivery, value)
+        delivery._lease.result = value
 
     def _unique_key(self, delivery: Delivery | AsyncDelivery) -> str | None:
         return delivery.headers.get(self._unique_header) if self._unique_header else None
@@ -130,7 +179,7 @@ class Dispatcher:
         current_tenant.set(delivery.fairness_key)
         if not self.plans[spec.name].retries.overrides_queue:
             attempts = min(attempts, self._ceiling)
-        return Job(spec.name, args, delivery.attempt >= attempts, delivery)
+        return Job(spec.name, args, delivery.attempt >= attempts, delivery, self._continuations)
 
 
 def postponement(delivery: Delivery | AsyncDelivery, reason: str, log: Log) -> tuple[float, str]:

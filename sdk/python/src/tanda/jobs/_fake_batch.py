@@ -2,14 +2,11 @@
 
 from collections import Counter
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
 
 from ..management import JobBatch
 from ..management._job_batches import JobBatchState
+from ._fake_job import RecordedJob
 from ._named_batch import BatchId
-
-if TYPE_CHECKING:
-    from .testing import RecordedJob
 
 
 @dataclass
@@ -36,10 +33,10 @@ class FakeBatch:
     def cancel(self) -> bool:
         jobs = [*self.jobs, *filter(None, [self.final])]
         pending = [it for it in jobs if it.state in ("waiting", "running")]
-        for job in pending:
-            job.state = "cancelled"
         is_changed = not self.is_cancelled and bool(pending or not jobs)
         self.is_cancelled |= is_changed
+        for job in pending:
+            job._cancel()
         return is_changed
 
     def release_final_job(self) -> bool:

@@ -10,6 +10,9 @@ BATCH_HEADER = "tanda-batch"
 COST_HEADER = "tanda-cost"
 UNIQUE_HEADER = "tanda-unique"
 APPLICATION_HEADER = "tanda-application"
+TRACK_HEADER = "tanda-track"
+ON_DEAD_LETTER_HEADER = "tanda-on-dead-letter"
+CONTINUED_HEADER = "tanda-continued"
 
 
 def scoped(name: str, tenant: str, key: str) -> str:
@@ -30,7 +33,6 @@ class Handle(NamedTuple):
     """Identifies a tracked job."""
 
     queue: str
-    tenant: str
     key: str
     """The message's idempotency key."""
 
@@ -38,10 +40,16 @@ class Handle(NamedTuple):
     def parse(cls, text: str) -> Self:
         with suppress(ValueError, AttributeError):
             queue, key = _split(text.encode())
-            _name, rest = _split(key)
-            if queue:
-                return cls(queue, _split(rest)[0], key.decode())
+            if queue and key:
+                return cls(queue, key.decode())
         raise invalid("the handle", text, "pass the `handle` of a send with `track`")
+
+    @property
+    def tenant(self) -> str:
+        """Empty unless the key is a result of `scoped`."""
+        with suppress(ValueError):
+            return _split(_split(self.key.encode())[1])[0]
+        return ""
 
     @staticmethod
     def text(queue: str, key: str) -> str:

@@ -1,11 +1,22 @@
 """One run of a job, as its handler and the middleware see it."""
 
+from collections.abc import AsyncIterator, Iterable, Iterator
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING, Any, overload
 from uuid import UUID
 
-from ..fila import AsyncDelivery, Delivery
+from .._errors import InvalidArgumentError, TandaError
+from ..fila import AsyncDelivery, Delivery, Message
+from ._codec import Mismatch, encode_value
+from ._format import TRACK_HEADER
+
+if TYPE_CHECKING:
+    from ._asyncio import AsyncDefinition
+    from ._blocking import Definition
+    from ._continuations import AsyncContinuations, Continuations
+
+_PROGRESS_BYTES_MAX = 1024
 
 current_tenant = ContextVar("tanda.tenant", default="")
 """The tenant of the running job, which the jobs that it sends inherit."""
@@ -19,6 +30,28 @@ class FinishedBatch:
     completed: int
     failed: int
     removed: int
+    _job: Job[Any] | None = field(default=None, repr=False, compare=False)
+
+    @overload
+    def results[R](self, definition: Definition[..., R]) -> Iterator[R]: ...
+    @overload
+    def results[R](self, definition: AsyncDefinition[..., R]) -> AsyncIterator[R]: ...
+    def results(self, definition: object) -> object:
+        """Iterate over the results of a continuation's parts, in order, while the job runs.
+
+        The definition decodes them. A missing one raises `NoResultError`.
+        """
+        if self._job is None or self._job._continuations is None:
+            raise TandaError("no worker runs this job; run it with a worker or a fake")
+        return self._job._continuations.results(self._job.delivery, definition)
+
+
+@dataclass(frozen=True)
+class Continuation[R = Any]:
+    """What `Job.continue_with` returns. `R` is the result of the final job."""
+
+    parts: tuple[Message, ...] = field(repr=False)
+    then: Message = field(repr=False)
 
 
 @dataclass(slots=True)
@@ -33,6 +66,9 @@ class Job[D: (Delivery, AsyncDelivery) = Delivery]:
     """Whether a failure moves the job to the dead-letter queue."""
     delivery: D
     """Has the headers, and can postpone the job or cool its tenant down."""
+    _continuations: Continuations | AsyncContinuations | None = field(
+        default=None, repr=False, compare=False
+    )
 
     @property
     def id(self) -> UUID:
@@ -54,8 +90,37 @@ class Job[D: (Delivery, AsyncDelivery) = Delivery]:
         headers = self.delivery.headers
         if (name := headers.get("x-batch")) is None or "x-batch-completed" not in headers:
             return None
-        counts = (int(headers[f"x-batch-{it}"]) for it in ("completed", "failed", "removed"))
-        return FinishedBatch(name, *counts)
+        counted = "completed", "failed", "removed"
+        completed, failed, removed = (int(headers[f"x-batch-{it}"]) for it in counted)
+        return FinishedBatch(name, completed, failed, removed, self)
+
+    def progress(self, value: object = ..., /, **fields: object) -> None:
+        """Report one value, or keyword arguments as an object, in at most 1,024 bytes of JSON.
+
+        The call never blocks, and any thread may make it. An untracked job reports nothing.
+        """
+        if value is not ... and fields:
+            raise InvalidArgumentError("the progress has a value and keyword arguments; pass one")
+        try:
+            data = encode_value("progress", fields if value is ... else value, fields)
+        except Mismatch as error:
+            raise InvalidArgumentError(f"the progress cannot be sent: {error}") from None
+        if len(data) > _PROGRESS_BYTES_MAX:
+            raise InvalidArgumentError(
+                f"the progress has {len(data)} bytes of JSON, and the limit is "
+                f"{_PROGRESS_BYTES_MAX}; report less"
+            )
+        if TRACK_HEADER in self.delivery.headers:
+            self.delivery._lease.progress = data
+            self.delivery._lease.send_progress()
+
+    def continue_with(self, parts: Iterable[Message], then: Message) -> Continuation[Any]:
+        """Return this from the handler to run the parts, and then the job that gives the result.
+
+        The jobs get this job's tenant, and take no idempotency key. The parts share one queue.
+        A repeated attempt must name the same queues and as many parts.
+        """
+        return Continuation(tuple(parts), then)
 
 
 AsyncJob = Job[AsyncDelivery]  # A `type` alias could not be called.

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from .._errors import TandaError
 from ..fila import Message
-from ._registry import Sent
+from ._sent import Sent
 
-_WINDOW_JOBS = 256
+WINDOW_JOBS = 256
 
 
 class SendManyError(TandaError):
@@ -29,7 +29,7 @@ class Windows:
         try:
             for message in self._messages:
                 window.append(message)
-                if len(window) == _WINDOW_JOBS:
+                if len(window) == WINDOW_JOBS:
                     yield window
                     window = []
         except Exception as error:  # noqa: BLE001 - It counts as the failure of the next job.

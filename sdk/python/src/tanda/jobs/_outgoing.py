@@ -6,7 +6,14 @@ from typing import Literal
 from .._arguments import Key, invalid, to_key
 from .._errors import InvalidArgumentError
 from ..fila import Message
-from ._format import NAME_HEADER, UNIQUE_HEADER, rescoped
+from ._format import (
+    CONTINUED_HEADER,
+    NAME_HEADER,
+    ON_DEAD_LETTER_HEADER,
+    TRACK_HEADER,
+    UNIQUE_HEADER,
+    rescoped,
+)
 from ._middleware import Send
 
 type TenantRule = Literal["open", "kept", "required"]
@@ -28,6 +35,12 @@ class Outgoing:
         """Return the message with the middleware's changes."""
         # A middleware that assigns new headers must not drop the job's name.
         message = replace(self._original, headers=self._headers | self.send.headers)
+        before, after = self._original.headers or {}, message.headers or {}
+        for name in TRACK_HEADER, ON_DEAD_LETTER_HEADER, CONTINUED_HEADER:
+            if after.get(name) != before.get(name):
+                raise InvalidArgumentError(
+                    f"a middleware has changed the header {name!r}, which Tanda sets; use another"
+                )
         kept = tenant_of(self._original) if self._rule == "kept" else ""
         tenant = kept or _to_tenant(self.send.tenant)
         if self._rule == "required" and not tenant:
@@ -44,12 +57,12 @@ def tenant_of(message: Message) -> str:
 
 
 def with_tenant(message: Message, tenant: str) -> Message:
-    """Move a job to a tenant, together with its idempotency key and its unique key."""
+    """Move a job to a tenant, together with its keys."""
     if tenant == tenant_of(message):
         return message
     headers, key = dict(message.headers or {}), message.idempotency_key
-    if UNIQUE_HEADER in headers:
-        headers[UNIQUE_HEADER] = rescoped(headers[UNIQUE_HEADER], tenant)
+    for name in headers.keys() & {UNIQUE_HEADER, TRACK_HEADER}:
+        headers[name] = rescoped(headers[name], tenant)
     if isinstance(key, str):
         key = rescoped(key, tenant)
     return replace(message, headers=headers, fairness_key=tenant or None, idempotency_key=key)

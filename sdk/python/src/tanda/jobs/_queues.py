@@ -12,12 +12,13 @@ from ..fila import ErrorCode, Message
 from ..management import Management
 from ..management._records import decode_record
 from ..management._settings import own_value
-from ._format import BATCH_HEADER, COST_HEADER, NAME_HEADER, UNIQUE_HEADER
+from ._format import BATCH_HEADER, COST_HEADER, NAME_HEADER, ON_DEAD_LETTER_HEADER, UNIQUE_HEADER
 from ._limits import Limits
 from ._shared import SharedCalls
 from ._wait import Wait
 
 MAX_AGE = 60
+UPGRADE_ADVICE = "upgrade the broker, and in a cluster run `tanda cluster finalize`"
 
 _NEW_QUEUE = {
     "max-attempts": 35,
@@ -50,6 +51,7 @@ _HEADERS = {
     BATCH_HEADER: ("a batch", "batch_header", "batch-header"),
     UNIQUE_HEADER: ("`unique`", "unique_header", _UNIQUE_ADVICE),
 }
+_CHECKED_HEADERS = frozenset({*_HEADERS, ON_DEAD_LETTER_HEADER})
 
 
 @dataclass(frozen=True)
@@ -65,6 +67,7 @@ class QueueSettings:
     lookup_needs_fairness_key: bool
     dead_letter_queue: str | None
     loses_failed_jobs: bool
+    has_reports: bool
 
 
 class _Cached(NamedTuple):
@@ -86,7 +89,7 @@ class Queues:
         """Like `adapt`, but return None instead of waiting for a request."""
         if (settings := self.cached(message.queue)) is None or settings.loses_failed_jobs:
             return None
-        is_plain = _HEADERS.keys().isdisjoint(message.headers or ())
+        is_plain = _CHECKED_HEADERS.isdisjoint(message.headers or ())
         if is_plain and (message.idempotency_key is None or settings.has_idempotency_keys):
             return message
         return None if _lack(message, settings) else _renamed(message, settings)
@@ -98,6 +101,9 @@ class Queues:
         if cached.read_at < monotonic() - MAX_AGE and not self._reads.running(queue):
             self._reads.start(partial(self._refresh, queue), queue)
         return cached.settings
+
+    def recent(self, queue: str) -> QueueSettings:
+        return self.cached(queue) or self.settings(queue, monotonic())
 
     def adapt(self, message: Message, wait: Wait | None = None) -> Message:
         """Give a message the headers that its queue reads, or refuse an unsuitable queue."""
@@ -231,6 +237,8 @@ def _lack(message: Message, settings: QueueSettings) -> str | None:
             return f"{option}; set {setting}"
     if message.idempotency_key is not None and not settings.has_idempotency_keys:
         return "an idempotency key, which `track` also uses; set a dedup-key that has that key"
+    if ON_DEAD_LETTER_HEADER in (message.headers or ()) and not settings.has_reports:
+        return f"`on_dead_letter`; {UPGRADE_ADVICE}"
     return None
 
 

@@ -5,21 +5,22 @@ import os
 from collections.abc import Callable, Iterable
 from contextvars import ContextVar
 from typing import Any
-from uuid import UUID
 
 from .._arguments import invalid, require_count
 from .._errors import InvalidArgumentError
-from ..fila import Message, Receipt
 from ..management import Management
 from ._chain import SendChain
+from ._continuation_routes import ContinuationRoutes
+from ._continuations import AsyncContinuations, Continuations
 from ._control import Control
 from ._dispatcher import Dispatcher
-from ._format import Handle
 from ._limits import Limits, Rate
 from ._middleware import Middleware
 from ._queues import Queues
+from ._report import Report, plain_result
+from ._report_routes import ReportRoutes
 from ._roster import Roster
-from ._spec import Spec, check_names, require_name
+from ._spec import Spec, check_names, require_name, spec_of
 from ._tenant_runs import TenantRuns
 from ._worker import WorkerOptions
 
@@ -27,35 +28,9 @@ is_command_importing = ContextVar("tanda.is_command_importing", default=False)
 """A module that calls `run` would keep the worker command from applying its options."""
 
 
-class Sent:
-    """The broker's confirmation of a job."""
-
-    __slots__ = ("_key", "_queue", "_receipt", "duplicate")
-
-    def __init__(self, message: Message, receipt: Receipt | None) -> None:
-        if receipt is None:
-            raise RuntimeError("a middleware has suppressed the error of a send; let it propagate")
-        self._receipt = receipt
-        self.duplicate = receipt.duplicate
-        """Whether the queue already had the idempotency key, and so has not stored the job."""
-        self._queue = message.queue
-        self._key = message.idempotency_key
-
-    @property
-    def handle(self) -> str:
-        """For `status` and `cancel`, in any SDK. Empty without `track` or an idempotency key."""
-        return "" if self._key is None else Handle.text(self._queue, str(self._key))
-
-    @property
-    def id(self) -> UUID:
-        """The job's ID, or for a duplicate that of the first job."""
-        return self._receipt.id
-
-    def __repr__(self) -> str:
-        return f"<Sent {self.id}, duplicate={self.duplicate}>"
-
-
 class Registry:
+    _continuations: Continuations | AsyncContinuations
+
     def __init__(
         self, management: Management, middleware: Iterable[Middleware], check_arguments: bool
     ) -> None:
@@ -63,6 +38,8 @@ class Registry:
         self._roster = Roster()
         self._queues = Queues(management)
         self._control = Control(management, self._queues)
+        self._reports = ReportRoutes(management, self._queues)
+        self._continuation_routes = ContinuationRoutes(management, self._queues)
         self._specs: dict[tuple[str, str], Spec] = {}
         """By queue and name, including the former names."""
         self._middleware = tuple(middleware)
@@ -145,8 +122,20 @@ class Registry:
         if queues is not None and not (queues and specs.keys() >= set(queues)):
             raise invalid("queues", queues, f"pass a list with some of {sorted(specs)}")
         chosen = dict.fromkeys(queues or specs)
-        dispatchers = [self._dispatcher(it, specs[it]) for it in chosen]
+        dispatchers = [self._connected_dispatcher(it, specs[it]) for it in chosen]
         return dispatchers, self._queues, self._roster, work
+
+    def _connected_dispatcher(self, queue: str, specs: list[Spec]) -> Dispatcher:
+        dispatcher = self._dispatcher(queue, specs)
+        dispatcher.connect(self._continuations, check_results=self._check_arguments)
+        return dispatcher
+
+    def _result_reader(self, definition: object) -> Callable[[Report], Any]:
+        """Refuse a wrong argument before the wait."""
+        if definition is None:
+            return plain_result
+        return_type = spec_of("the definition", definition).return_type
+        return lambda report: return_type.decode(plain_result(report))
 
     def _dispatcher(self, queue: str, specs: list[Spec]) -> Dispatcher:
         return Dispatcher(queue, specs, self._middleware, self._runs)

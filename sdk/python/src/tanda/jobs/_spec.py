@@ -13,9 +13,20 @@ from ..fila import Message
 from ..fila._message import check_headers
 from ..fila._retries import Retries
 from ._chain import SendChain
-from ._format import BATCH_HEADER, COST_HEADER, NAME_HEADER, UNIQUE_HEADER, scoped
+from ._format import (
+    BATCH_HEADER,
+    CONTINUED_HEADER,
+    COST_HEADER,
+    NAME_HEADER,
+    ON_DEAD_LETTER_HEADER,
+    TRACK_HEADER,
+    UNIQUE_HEADER,
+    Handle,
+    scoped,
+)
 from ._job import current_tenant
 from ._outgoing import TenantRule
+from ._return_type import ReturnType
 from ._schedules import ScheduleEntry, When
 from ._signature import Signature
 from ._stub import is_stub
@@ -30,6 +41,9 @@ _OWN_HEADERS = {
     PRIORITY_HEADER: "the option `priority`",
     TTL_HEADER: "the option `ttl`",
     COST_HEADER: "the option `cost`",
+    TRACK_HEADER: "the option `track`",
+    ON_DEAD_LETTER_HEADER: "the definition's `on_dead_letter`",
+    CONTINUED_HEADER: "the broker",
 }
 
 
@@ -53,6 +67,11 @@ class DefineOptions(TypedDict, total=False):
 
     A tenant's jobs with the same key run one at a time. Of those that wait, only the latest runs.
     """
+    on_dead_letter: BaseDefinition[...] | None
+    """A job of the same queue, which the broker sends whenever this one has failed for good.
+
+    Its arguments are `name: str`, `args: dict[str, Any] | None` and `error: str`.
+    """
 
 
 class SendOptions(TypedDict, total=False):
@@ -72,7 +91,7 @@ class SendOptions(TypedDict, total=False):
     idempotency_key: Key | None
     """Within the queue's `dedup-window`, a tenant's job with this name and key is stored once."""
     track: bool
-    """Whether the result has a `handle` for `status` and `cancel`."""
+    """Whether the broker keeps the job's progress, result and error; see `Sent.handle`."""
 
 
 class Spec:
@@ -89,6 +108,7 @@ class Spec:
         former_names: Sequence[str] = (),
         former_arguments: Sequence[str] = (),
         unique: Callable[..., Key] | None = None,
+        on_dead_letter: BaseDefinition[...] | None = None,
     ) -> None:
         if isinstance(former_names, str):
             raise invalid("former_names", former_names, "pass a list of names")
@@ -111,21 +131,25 @@ class Spec:
         former = [require_name("a former argument", it) for it in former_arguments]
         self.signature = Signature(name, handler, former)
         self.unique = unique and self.signature.select(unique)
+        self.return_type = ReturnType(name, handler)
+        self._headers = {NAME_HEADER: self.name, "content-type": "application/json"}
+        if on_dead_letter is not None:
+            self._headers[ON_DEAD_LETTER_HEADER] = self._dead_letter_job(on_dead_letter)
 
     def message(self, arguments: dict[str, Any], options: SendOptions, *, check: bool) -> Message:
         self.signature.decoder  # noqa: B018 - A sender also learns of an unsupported annotation.
         tenant = options.get("tenant")
         tenant = current_tenant.get() if tenant is None else to_key("tenant", tenant)
-        headers = {NAME_HEADER: self.name, "content-type": "application/json"}
+        headers = self._headers.copy()
         if self.unique:
             derived = to_key("the result of `unique`", self.unique(arguments))
             headers[UNIQUE_HEADER] = scoped(self.name, tenant, derived)
-        if (key := options.get("idempotency_key")) == "":
-            raise invalid("idempotency_key", key, "pass a key that identifies the job, or None")
-        if key is None and options.get("track"):
+        if (key := options.get("idempotency_key")) is None and options.get("track"):
             key = uuid4()
         if key is not None:
-            key = scoped(self.name, tenant, to_key("idempotency_key", key))
+            key = self.scoped_key(tenant, key)
+            if options.get("track"):
+                headers[TRACK_HEADER] = key
         return Message(
             self.queue,
             self.signature.encode(arguments, check=check),
@@ -135,8 +159,26 @@ class Spec:
             idempotency_key=key,
         )
 
+    def scoped_key(self, tenant: str, key: Key) -> str:
+        if key == "":
+            raise invalid("idempotency_key", key, "pass a key that identifies the job")
+        return scoped(self.name, tenant, to_key("idempotency_key", key))
 
-class BaseDefinition[**P]:
+    def _dead_letter_job(self, given: object) -> str:
+        spec = spec_of("on_dead_letter", given)
+        if spec.queue != self.queue:
+            raise invalid("on_dead_letter", given, f"define that job on the queue {self.queue!r}")
+        if ON_DEAD_LETTER_HEADER in spec._headers:
+            raise invalid("on_dead_letter", given, "remove that job's own `on_dead_letter`")
+        try:
+            spec.signature.bind((), dict.fromkeys(["name", "args", "error"]))
+        except TypeError:
+            advice = "that job must take the arguments `name`, `args` and `error`"
+            raise invalid("on_dead_letter", given, advice) from None
+        return spec.name
+
+
+class BaseDefinition[**P, R = Any]:
     """The part of a definition that needs no broker."""
 
     def __init__(
@@ -161,6 +203,11 @@ class BaseDefinition[**P]:
         """Like `prepare`, but never a coroutine. It fails if a send middleware is asynchronous."""
         return self._chain.prepare(self._encode(args, kwargs), self._tenant_rule())
 
+    def handle_of(self, idempotency_key: Key, tenant: Key) -> str:
+        """Return the handle of the job with this key, without I/O. `tenant` is "" for none."""
+        key = self._spec.scoped_key(to_key("tenant", tenant), idempotency_key)
+        return Handle.text(self.queue, key)
+
     def schedule_entry(
         self, name: Key, when: When, /, *args: P.args, **kwargs: P.kwargs
     ) -> ScheduleEntry:
@@ -178,6 +225,12 @@ class BaseDefinition[**P]:
     def _tenant_rule(self) -> TenantRule:
         is_unnamed = self._options.get("tenant") is None
         return "required" if is_unnamed and self._runs.may_own_caller() else "open"
+
+
+def spec_of(what: str, definition: object) -> Spec:
+    if not isinstance(definition, BaseDefinition):
+        raise invalid(what, definition, "pass a result of `define` or `declare`")
+    return definition._spec
 
 
 def require_name(what: str, value: object) -> str:

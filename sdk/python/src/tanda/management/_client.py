@@ -71,6 +71,7 @@ class Management:
     ) -> None:
         self._http = Http(url, login(api_key, username, password), token, tls, timeout)
         self._vhost = None if vhost is None else segment(vhost)
+        self._root = f"/api/tanda/vhosts/{self._vhost}" if self._vhost else "/api/tanda"
         self._log = Log()
 
     def ensure_queue(
@@ -439,8 +440,7 @@ class Management:
         return self._http.fetch("GET", path, decode)
 
     def _path(self, queue: str) -> str:
-        vhost = f"/vhosts/{self._vhost}" if self._vhost else ""
-        return f"/api/tanda{vhost}/queues/{segment(queue)}"
+        return f"{self._root}/queues/{segment(queue)}"
 
 
 def poll_delays() -> Iterator[float]:

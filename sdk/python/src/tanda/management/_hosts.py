@@ -30,9 +30,12 @@ class Hosts:
     def prefer(self, address: str) -> None:
         self.first = next((it for it in self._hosts if str(it) == address), self.first)
 
-    def request(self, send: Callable[[Attempt], bytes], *, is_read: bool) -> bytes:
+    def in_order(self) -> list[Host]:
         index = self._hosts.index(self.first)
-        hosts = deque([*self._hosts[index:], *self._hosts[:index]])
+        return [*self._hosts[index:], *self._hosts[:index]]
+
+    def request(self, send: Callable[[Attempt], bytes], *, is_read: bool) -> bytes:
+        hosts = deque(self.in_order())
         if is_read:
             return self._overlap(send, hosts)
         while True:

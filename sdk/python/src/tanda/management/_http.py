@@ -141,7 +141,7 @@ class Http:
         if status >= 300:
             # A proxy may have passed the request on before it lost the broker.
             is_in_doubt = written and status in (502, 504)
-            raise _refusal(status, data)._copy(outcome_unknown=is_in_doubt)
+            raise refusal(status, data)._copy(outcome_unknown=is_in_doubt)
         return data
 
 
@@ -187,7 +187,7 @@ def _read_response(connection: HTTPConnection) -> tuple[int, bytes]:
         return response.status, data
 
 
-def _refusal(status: int, data: bytes) -> ManagementError:
+def refusal(status: int, data: bytes) -> ManagementError:
     with suppress(*_WRONG_SHAPE):
         body = json.loads(data)
         if isinstance(error := body["error"], str):

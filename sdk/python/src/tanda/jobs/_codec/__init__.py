@@ -6,8 +6,18 @@ No error quotes a value or a key of a `dict`, because either may be a secret.
 
 from .base import Memo, Mismatch, UnknownField
 from .check import check_arguments
-from .encoding import encode
-from .hints import Codecs
+from .encoding import encode, encode_value
+from .hints import Codecs, evaluate
 from .records import Fields
 
-__all__ = ["Codecs", "Fields", "Memo", "Mismatch", "UnknownField", "check_arguments", "encode"]
+__all__ = [
+    "Codecs",
+    "Fields",
+    "Memo",
+    "Mismatch",
+    "UnknownField",
+    "check_arguments",
+    "encode",
+    "encode_value",
+    "evaluate",
+]

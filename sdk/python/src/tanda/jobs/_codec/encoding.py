@@ -27,6 +27,14 @@ def encode(arguments: Mapping[str, object], fields: Collection[str]) -> bytes:
     raise Mismatch("the arguments are nested too deeply, or a name has a lone surrogate")
 
 
+def encode_value(name: str, value: object, fields: Collection[str]) -> bytes:
+    """Like `encode`, for one value. The path of an error begins with `name`."""
+    try:
+        return to_json(value)
+    except _FAILURES:
+        raise _locate(value, fields).under(name) from None
+
+
 def to_json(value: object) -> bytes:
     return _JSON.encode(value).encode()
 

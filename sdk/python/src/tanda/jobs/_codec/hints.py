@@ -40,7 +40,7 @@ class Codecs:
         *,
         has_rest: bool,
     ) -> Fields:
-        scoped = {name: (it, _UNBOUND) for name, it in _evaluate(hints, names).items()}
+        scoped = {name: (it, _UNBOUND) for name, it in evaluate(hints, names).items()}
         fields = Fields("dict")
         fields.extra = _ANY_FIELDS if has_rest else None
         return self._fill(fields, scoped, required)
@@ -93,7 +93,7 @@ class Codecs:
             bound = dict(zip(parameters, arguments, strict=False))
             names = getattr(sys.modules.get(alias.__module__), "__dict__", {})
             own = {it.__name__: it for it in (alias, *parameters)}
-            value = _evaluate({"value": alias.__value__}, names | own)["value"]
+            value = evaluate({"value": alias.__value__}, names | own)["value"]
             reference.target = self._known[key] = self._of(value, bound)
         return self._known[key]
 
@@ -140,7 +140,7 @@ class Codecs:
                 result |= self._hints(origin, given)
         own = typing.get_type_hints(kind, include_extras=True)
         if (extra := getattr(kind, _EXTRA, typing.NoExtraItems)) is not typing.NoExtraItems:
-            own |= _evaluate({_EXTRA: extra}, vars(sys.modules[kind.__module__]))
+            own |= evaluate({_EXTRA: extra}, vars(sys.modules[kind.__module__]))
         for name, hint in own.items():
             if name not in result or result[name][0] != hint:
                 result[name] = hint, bound
@@ -182,7 +182,7 @@ def _as_key(codec: Codec) -> Codec:
     return Union(codec.name, [codec, IntegerKey(codec)])
 
 
-def _evaluate(hints: Mapping[str, Any], names: dict[str, Any]) -> dict[str, Any]:
+def evaluate(hints: Mapping[str, Any], names: dict[str, Any]) -> dict[str, Any]:
     # With separate locals, `typing` does not reuse what a name meant in another module.
     return typing.get_type_hints(SimpleNamespace(__annotations__=hints), names, {})
 

@@ -1,0 +1,185 @@
+"""The queues, batches and schedules of the fake."""
+
+import builtins
+import json
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from uuid import UUID
+
+from .._arguments import Duration, Key
+from .._errors import ManagementError
+from ..fila import Message, Receipt
+from ..fila.testing import AsyncFakeDelivery
+from ..management import JobBatch
+from ._batch import Batch
+from ._control import StoredJob
+from ._fake_batch import FakeBatch
+from ._fake_job import RecordedJob
+from ._format import APPLICATION_HEADER, NAME_HEADER, ON_DEAD_LETTER_HEADER
+from ._named_batch import BatchId
+from ._schedules import Existing, ScheduleEntry, ScheduleList, conflict_of
+from ._spec import Spec
+
+
+class FakeBroker:
+    """Stands in for the sender and the control of a `Jobs`."""
+
+    def __init__(self, specs: dict[tuple[str, str], Spec]) -> None:
+        self.sent: list[RecordedJob] = []
+        self.schedules: dict[str, RecordedJob] = {}
+        self.forgotten: set[UUID] = set()
+        """The jobs whose idempotency keys are free again."""
+        self.on_change: Callable[[], None] = lambda: None
+        self._specs = specs
+        self._dead_letters: dict[UUID, RecordedJob] = {}
+        """For each failed job, its copy that a handler of `NAME.dlq` gets."""
+        self._batches: dict[BatchId, FakeBatch] = {}
+        self._by_final_job: dict[UUID, FakeBatch] = {}
+
+    def spec(self, message: Message) -> Spec:
+        name = (message.headers or {}).get(NAME_HEADER, "")
+        if (spec := self._specs.get((message.queue, name))) is None:
+            raise LookupError(f"the queue {message.queue!r} has no job {name!r}; define it first")
+        return spec
+
+    def send(self, message: Message) -> Receipt:
+        key = message.idempotency_key
+        if (
+            key is not None
+            and (first := self.find(message.queue, key))
+            and first.id not in self.forgotten
+        ):
+            return Receipt(first.id.bytes, True)
+        self.sent.append(job := self._record(message))
+        return Receipt(job.id.bytes, False)
+
+    def find(self, queue: str, key: Key) -> RecordedJob | None:
+        """Return the latest job with an idempotency key."""
+        with_key = (it for it in reversed(self.sent) if it.message.idempotency_key == key)
+        return next((it for it in with_key if it.message.queue == queue), None)
+
+    def send_each(self, messages: builtins.list[Message]) -> builtins.list[Receipt | Exception]:
+        def attempt(message: Message) -> Receipt | Exception:
+            try:
+                return self.send(message)
+            except (LookupError, TypeError) as error:
+                return error
+
+        return [attempt(it) for it in messages]
+
+    def send_batch(self, batch: Batch) -> JobBatch:
+        key = BatchId(batch.queue, batch.tenant, batch.name)
+        known, start = self._batches.get(key), len(self.sent)
+        originals = {it.id for it in map(self.send, batch.messages) if it.duplicate}
+        new = self.sent[start:]
+        if known is None or (new and known.counts().state in ("finished", "failed")):
+            known = self._batches[key] = FakeBatch(key)
+        known.jobs += new
+        originals -= {it.id for it in known.jobs}
+        if lost := [it for it in self.sent if it.id in originals and it.state != "completed"]:
+            text = f"a job of the batch {batch.name!r} is a duplicate of the job {lost[0].id}"
+            cause = "which has not completed and is not in this batch"
+            raise ManagementError(f"{text}, {cause}", 409, "batch_duplicate")
+        if known.is_cancelled:
+            known.cancel()
+        elif batch.then and not known.final:
+            known.always = batch.always
+            self.add_final_job(known, batch.then)
+        return replace(known.counts(), changed=not known.is_cancelled)
+
+    def add_final_job(self, batch: FakeBatch, message: Message) -> None:
+        batch.final = self._record(message)
+        self._by_final_job[batch.final.id] = batch
+        self.sent.append(batch.final)
+
+    def batch_counts(self, batch: BatchId) -> JobBatch | None:
+        return known.counts() if (known := self._batches.get(batch)) else None
+
+    def cancel_batch(self, batch: BatchId) -> bool:
+        is_changed = self._batches.setdefault(batch, FakeBatch(batch)).cancel()
+        self.on_change()
+        return is_changed
+
+    def fail(self, job: RecordedJob, error: str) -> None:
+        job.error, job.state = error, "failed"
+        source = job.message.queue
+        if (name := job._header(ON_DEAD_LETTER_HEADER)) and not source.endswith(".dlq"):
+            self.send(_dead_letter_job(job, name))
+        headers = dict(job.message.headers or {})
+        headers["x-dead-letter-reason"] = "rejected"
+        headers |= {"x-dead-letter-source": source, "x-dead-letter-error": error}
+        spec = self._specs.get((f"{source}.dlq", headers[NAME_HEADER]))
+        if spec and spec.has_handler:
+            message = replace(job.message, queue=spec.queue, headers=headers)
+            self._dead_letters[job.id] = replace(job, message=message, state="waiting")
+
+    def waiting(self) -> Iterator[RecordedJob]:
+        """Yield each waiting job and then its dead letter, also those that arrive meanwhile."""
+        for job in self.sent:
+            batch = self._by_final_job.get(job.id)
+            if job.state == "waiting" and (batch is None or batch.release_final_job()):
+                yield job
+            letter = self._dead_letters.get(job.id)
+            if job.state == "failed" and letter and letter.state == "waiting":
+                yield letter
+
+    def apply_queues(self) -> None:
+        pass
+
+    def schedule(self, entry: ScheduleEntry) -> None:
+        name, job = entry.name, self._record(entry.message)
+        old = self.schedules.get(name)
+        if (
+            old
+            and old.message.queue == job.message.queue
+            and (conflict := conflict_of(_existing(name, old), entry))
+        ):
+            text = f"the schedule {name!r} {conflict}; use another name"
+            raise ManagementError(text, 409, "schedule_taken")
+        self.schedules[name] = job
+
+    def set_schedules(self, declared: ScheduleList) -> builtins.list[str]:
+        obsolete = declared.obsolete(_existing(*it) for it in self.schedules.items())
+        jobs = {name: self._record(it.message) for name, it in declared.entries.items()}
+        for it in obsolete:
+            del self.schedules[it.name]
+        self.schedules.update(jobs)
+        return [it.name for it in obsolete]
+
+    def list(self, spec: Spec, failed: bool, tenant: Key | None, limit: int) -> list[StoredJob]:
+        return [
+            StoredJob(it.id, it.name, it.tenant, it.args, it.error)
+            for it in self.sent
+            if self._dead_letters.get(it.id, it).state != "completed"
+            if self.spec(it.message) is spec and it.state == ("failed" if failed else "waiting")
+            if tenant is None or it.tenant == str(tenant)
+        ][:limit]
+
+    def close(self, timeout: Duration) -> None:
+        pass
+
+    def _record(self, message: Message) -> RecordedJob:
+        spec, received = self.spec(message), AsyncFakeDelivery(message)
+        try:
+            args = spec.signature.decode(received.payload)
+        except ValueError as error:
+            raise TypeError(f"a worker would reject this job {spec.name!r}: {error}") from None
+        return RecordedJob(spec.name, received.fairness_key, args, message)
+
+
+def _dead_letter_job(failed: RecordedJob, name: str) -> Message:
+    message = failed.message
+    args = {"name": failed.name, "args": json.loads(message.payload), "error": failed.error}
+    headers = {
+        header: value
+        for header, value in (message.headers or {}).items()
+        if not header.startswith(("tanda-", "x-batch"))
+    }
+    headers[NAME_HEADER] = name
+    return Message(
+        message.queue, json.dumps(args), headers=headers, fairness_key=failed.tenant or None
+    )
+
+
+def _existing(name: str, job: RecordedJob) -> Existing:
+    return Existing(job.message.queue, name, job._header(APPLICATION_HEADER), job.name, job.tenant)
