@@ -41,7 +41,7 @@ type ACL struct {
 
 // Permission grants one kind of access.
 type Permission struct {
-	// Kind is "produce", "consume" or "admin".
+	// Kind is "produce", "consume", "track" or "admin".
 	Kind string
 	// Pattern is a glob over queue names.
 	Pattern string

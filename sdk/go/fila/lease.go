@@ -1,7 +1,6 @@
 package fila
 
 import (
-	"context"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -25,8 +24,10 @@ type leaseState struct {
 	length    atomic.Int64 // The time from received to the end of the lease.
 	requested atomic.Int64 // The length that the application last asked for, which renewals keep.
 	ended     atomic.Bool
-	nacked    atomic.Bool                             // A nack may have reached the broker, so no further request may start.
-	lost      atomic.Pointer[context.CancelCauseFunc] // Cancels the worker's handler.
+	nacked    atomic.Bool // A nack may have reached the broker, so no further request may start.
+
+	renewal          atomic.Pointer[renewal] // Set while a worker keeps the lease.
+	result, progress atomic.Pointer[itemValue]
 }
 
 func (l *leaseState) held() bool {
@@ -45,6 +46,13 @@ func (l *leaseState) deadline() time.Time { return l.received.Add(time.Duration(
 func (l *leaseState) extended(start time.Time, by, reported time.Duration) {
 	earliest, latest := start.Add(by).Sub(l.received), time.Now().Add(by).Sub(l.received)
 	l.length.Store(int64(min(max(reported, earliest), latest)))
+}
+
+// sendProgress renews the lease early if it has a progress.
+func (l *leaseState) sendProgress() {
+	if r := l.renewal.Load(); r != nil && l.progress.Load() != nil {
+		r.renewEarly()
+	}
 }
 
 func leaseEnded() error {
@@ -96,7 +104,7 @@ func (t *leaseTable) revoke(queue string, id ID) {
 		return
 	}
 	l.ended.Store(true)
-	if lost := l.lost.Load(); lost != nil {
-		(*lost)(ErrLeaseLost)
+	if r := l.renewal.Load(); r != nil {
+		r.lost(ErrLeaseLost)
 	}
 }

@@ -50,7 +50,7 @@ type mux struct {
 // batch is the requests of one frame.
 type batch struct {
 	frame    filawire.Frame
-	names    []byte // The trailer that names the delivery of each item.
+	trailer  trailer
 	number   uint64
 	items    int
 	ticks    int // The time without a reply; see [link.WatchRequests].
@@ -94,24 +94,28 @@ func (m *mux) send(r *request) error {
 	b := m.open[r.op]
 	size := len(r.body)
 	named := m.resume && r.lease != nil
+	var value itemValue
 	if named {
-		size += nameBytes
+		value = r.value()
+	}
+	if named && b != nil {
+		size += b.trailer.sizeWith(value)
 	}
 	// The broker's limit for a continued body is unknown, and may be as low as that for a frame.
 	limit := min(batchBytes, m.maxFrame-filawire.HeaderSize)
-	if b == nil || b.items+r.items > batchItems || len(b.frame.Body)+len(b.names)+size > limit {
+	if b == nil || b.items+r.items > batchItems || len(b.frame.Body)+size > limit {
 		m.created++
 		b = &batch{frame: filawire.Frame{Op: r.op, ID: m.nextID()}, number: m.created}
 		m.unsent = append(m.unsent, b)
 		if r.op.ResultSize() > 0 {
-			b.frame.Body = make([]byte, 4, 4+size) // flush writes the count.
+			b.frame.Body = make([]byte, 4, 4+len(r.body)+nameBytes) // flush writes the count.
 			m.open[r.op] = b
 		}
 		link.Notify(m.wake)
 	}
 	b.frame.Body = append(b.frame.Body, r.body...)
 	if named {
-		b.names = r.lease.name.append(b.names)
+		b.trailer.add(r.lease.name, value)
 	}
 	b.items += r.items
 	b.requests = append(b.requests, r)
@@ -184,9 +188,9 @@ func (m *mux) flush(buf []byte) []byte {
 		if b.frame.Op.ResultSize() > 0 {
 			binary.BigEndian.PutUint32(b.frame.Body, uint32(b.items))
 		}
-		b.frame.Body = append(b.frame.Body, b.names...)
+		b.frame.Body = b.trailer.append(b.frame.Body)
 		buf = b.frame.Append(buf, m.maxFrame)
-		b.frame.Body, b.names = nil, nil
+		b.frame.Body, b.trailer = nil, trailer{}
 		m.sent[b.frame.ID] = b
 	}
 	for id, credit := range m.credit {

@@ -77,6 +77,15 @@ func (o *owner) add(d *Delivery) {
 	o.held[d.ID] = l
 }
 
+// repeatProgress sends each progress again, because a new leader or a restarted broker has none.
+func (o *owner) repeatProgress() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, l := range o.held {
+		l.sendProgress()
+	}
+}
+
 // remove forgets a lease that the broker no longer holds.
 func (o *owner) remove(l *leaseState) {
 	o.mu.Lock()

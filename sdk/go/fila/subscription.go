@@ -192,6 +192,7 @@ func (s *Subscription) open() (*stream, error) {
 		filawire.Decode(r.reply, &consumerID, &st.leader) // The hint is optional.
 	}
 	s.inbox.Start(st.grant)
+	s.owner.repeatProgress()
 	return st, nil
 }
 

@@ -127,14 +127,14 @@ func (w *Worker) process(ctx context.Context, r route, d *Delivery) {
 	if !d.lease.held() {
 		confirmLease(ctx, d) // Otherwise keepLease would give the lease up without asking the broker.
 	}
-	stopRenewing := keepLease(d, w.renewInterval, cancel)
+	renewal := keepLease(d, w.renewInterval, cancel)
 	if d.surplus || !w.acquire(ctx, r.Pool, d) {
-		stopRenewing()
+		renewal.stop()
 		w.settle(ctx, r.Pool, d, requeue)
 		return
 	}
 	w.run(ctx, r, d, func(cancelled bool, err error) {
-		stopRenewing()
+		renewal.stop()
 		switch {
 		case d.settled.Load(), cancelled && err == ErrLeaseLost:
 			// The handler has settled the message, or its cancellation is logged.

@@ -22,11 +22,8 @@ func (e *unknownArgument) Error() string {
 }
 
 func encode[Args any](queue string, args Args) (fila.Message, error) {
-	value := any(args)
-	payload, err := json.Marshal(value, jsontype.Options)
+	payload, err := jsontype.Marshal(args)
 	if err != nil {
-		return fila.Message{}, jsontype.MarshalError(value, jsontype.Options)
-	} else if err := jsontype.Loss(value); err != nil {
 		return fila.Message{}, err
 	}
 	headers := map[string]string{"content-type": "application/json"}

@@ -2,11 +2,17 @@ package jobs
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strconv"
 
 	"tanda.invalid/tanda/fila"
 	"tanda.invalid/tanda/manage"
 )
+
+// ErrBatchCancelled means that [NamedBatch.Cancel] has blocked the name of a batch, so the broker has
+// removed its jobs. It fails a handler permanently.
+var ErrBatchCancelled = fila.Permanent(errors.New("the batch was cancelled"))
 
 type batch struct {
 	id     manage.JobBatchID
@@ -65,21 +71,21 @@ func finishedBatch(headers map[string]string) *FinishedBatch {
 func (b batch) through(ctx context.Context, middleware chain) (batch, error) {
 	result := batch{id: b.id, always: b.always}
 	for _, m := range b.jobs {
-		initial := scopeOf(m)
+		initial := originOf(m)
 		err := middleware.collect(ctx, m, func(m fila.Message) {
-			result.jobs = append(result.jobs, initial.rescope(m))
+			result.jobs = append(result.jobs, initial.reconcile(m))
 		})
 		if err != nil {
 			return batch{}, err
 		}
 	}
 	if b.final != nil {
-		initial := scopeOf(*b.final)
+		initial := originOf(*b.final)
 		err := middleware.collect(ctx, *b.final, func(m fila.Message) {
 			if len(result.jobs) > 0 && (m.FairnessKey == initial.tenant || m.FairnessKey == "") {
 				m.FairnessKey = result.jobs[0].FairnessKey // No middleware has named a tenant.
 			}
-			m = initial.rescope(m)
+			m = initial.reconcile(m)
 			result.final = &m
 		})
 		if err != nil {
@@ -88,6 +94,11 @@ func (b batch) through(ctx context.Context, middleware chain) (batch, error) {
 	}
 	err := result.adoptTenant()
 	return result, err
+}
+
+func (b batch) cancelled() error {
+	return fmt.Errorf("%w, so no job of %q runs; use another name to start again",
+		ErrBatchCancelled, b.id.Name)
 }
 
 func (b *batch) adoptTenant() error {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"iter"
 	"log/slog"
 	"os"
 
@@ -16,12 +17,13 @@ import (
 
 // broker stores jobs through a Fila client and a management client.
 type broker struct {
-	api    *manage.Client
-	fila   *connection
-	queues *queues
-	peers  peers
-	log    *slog.Logger
-	stop   context.CancelCauseFunc
+	api     *manage.Client
+	fila    *connection
+	queues  *queues
+	watches *watches
+	peers   peers
+	log     *slog.Logger
+	stop    context.CancelCauseFunc
 }
 
 func newBroker(url string, opts Options) (*broker, error) {
@@ -56,7 +58,8 @@ func newBroker(url string, opts Options) (*broker, error) {
 	followAddr(api, conn.addr)
 	queues := &queues{api: api, alive: alive, timeout: outageWait, limits: newDeclaredLimits()}
 	log := link.Limited(cmp.Or(opts.Logger, slog.Default()))
-	return &broker{api: api, fila: conn, queues: queues, log: log, stop: stop}, nil
+	watches := &watches{api: api, alive: alive}
+	return &broker{api: api, fila: conn, queues: queues, watches: watches, log: log, stop: stop}, nil
 }
 
 func httpOptions(u link.URL, opts Options) *manage.Options {
@@ -97,31 +100,41 @@ func (b *broker) sendBatch(ctx context.Context, batch batch) error {
 		return err
 	}
 	var final *manage.FinalJob
-	if m := batch.final; m != nil {
-		// The broker would report a missing queue only after it has stored the other jobs.
-		err := b.queues.ensure(ctx, m.Queue, func() error {
-			if _, err := b.queues.readForSend(ctx, m.Queue); err != nil {
-				return err
-			}
-			adapted, err := b.adapt(ctx, *m)
-			final = &manage.FinalJob{Queue: m.Queue, Payload: m.Payload, Headers: adapted.Headers, Always: batch.always}
-			return err
-		})
-		if err != nil {
+	if batch.final != nil {
+		if final, err = b.finalJob(ctx, batch); err != nil {
 			return err
 		}
 	}
-	return b.queues.ensure(ctx, batch.id.Queue, func() (err error) {
-		jobs := make([]fila.Message, len(batch.jobs))
-		for i, m := range batch.jobs {
-			if jobs[i], err = b.adapt(ctx, m); err != nil {
-				return err
-			}
+	return b.queues.ensure(ctx, batch.id.Queue, func() error {
+		jobs, err := b.adaptAll(ctx, batch.jobs)
+		if err != nil {
+			return err
 		}
 		return outlast(ctx, precedesBatch, func() error {
-			_, err := b.api.SendJobBatch(ctx, client.Producer(), batch.id, jobs, final)
+			closed, err := b.api.SendJobBatch(ctx, client.Producer(), batch.id, jobs, final)
+			if closed.State == "cancelled" {
+				return batch.cancelled()
+			}
 			return err
 		})
+	})
+}
+
+// finalJob creates and checks the job's queue. The broker would report a missing one only after it
+// has stored the other jobs.
+func (b *broker) finalJob(ctx context.Context, batch batch) (*manage.FinalJob, error) {
+	m := *batch.final
+	if err := b.queues.ensureExists(ctx, m.Queue); err != nil {
+		return nil, err
+	}
+	final := &manage.FinalJob{Queue: m.Queue, Payload: m.Payload, Always: batch.always}
+	return final, b.queues.require(ctx, m.Queue, func(s manage.JobSettings) (err error) {
+		if !s.HasReports && !batch.always {
+			return invalid("the broker would run the final job %q even if other jobs fail; %s, or "+
+				"accept that with Final.Always in SendBatch", m.Headers[NameHeader], upgradeBroker)
+		}
+		final.Headers, err = headersFor(m, s)
+		return err
 	})
 }
 
@@ -153,27 +166,22 @@ func (b *broker) cancelBatch(ctx context.Context, id manage.JobBatchID) (bool, e
 	return blocked.Changed, err
 }
 
+func (b *broker) reports() reportStore     { return brokerReports{b} }
+func (b *broker) runs() runStore           { return brokerRuns{b} }
 func (b *broker) schedules() scheduleStore { return brokerSchedules{b} }
 
-func (b *broker) status(ctx context.Context, job trackedJob) (State, error) {
-	selector, err := b.selector(ctx, job)
-	var found manage.MessageDetails
-	if err == nil {
-		opts := manage.ShowOptions{Outcome: true, PayloadBytes: new(int)}
-		found, err = b.api.ShowWith(ctx, job.queue, selector, opts)
+func (b *broker) list(
+	ctx context.Context, queue, name string, state State,
+) iter.Seq2[manage.PeekedMessage, error] {
+	if state == Failed {
+		var err error
+		if queue, err = b.queues.deadLetterQueue(ctx, queue); err != nil {
+			return func(yield func(manage.PeekedMessage, error) bool) { yield(manage.PeekedMessage{}, err) }
+		}
 	}
-	if err != nil {
-		return Unknown, unlessGone(err)
-	}
-	return stateOf(found, job.queue), nil
-}
-
-func (b *broker) selector(ctx context.Context, job trackedJob) (manage.Selector, error) {
-	settings, err := b.queues.settings(ctx, job.queue)
-	if settings.LookupNeedsFairnessKey {
-		return manage.ByKeys(job.tenant, job.key), err
-	}
-	return manage.ByIdempotencyKey(job.key), err
+	headers := map[string]string{NameHeader: name}
+	opts := manage.PeekOptions{Headers: headers, PayloadBytes: new(maxListedPayload)}
+	return b.api.Peek(ctx, queue, opts)
 }
 
 // adapt gives m the headers that its queue reads, and refuses a queue that does not suit it.
@@ -184,6 +192,18 @@ func (b *broker) adapt(ctx context.Context, m fila.Message) (adapted fila.Messag
 		return err
 	})
 	return adapted, err
+}
+
+func (b *broker) adaptAll(
+	ctx context.Context, jobs []fila.Message,
+) (adapted []fila.Message, err error) {
+	adapted = make([]fila.Message, len(jobs))
+	for i, m := range jobs {
+		if adapted[i], err = b.adapt(ctx, m); err != nil {
+			return nil, err
+		}
+	}
+	return adapted, nil
 }
 
 func (b *broker) close(ctx context.Context) error {

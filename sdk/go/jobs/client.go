@@ -6,14 +6,13 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"maps"
 	"sync/atomic"
-	"time"
 
 	"tanda.invalid/tanda"
 	"tanda.invalid/tanda/fila"
-	"tanda.invalid/tanda/internal/link"
 	"tanda.invalid/tanda/manage"
 )
 
@@ -55,7 +54,10 @@ type backend interface {
 	sendBatch(ctx context.Context, b batch) error
 	batchCounts(ctx context.Context, id manage.JobBatchID) (manage.JobBatch, error)
 	cancelBatch(ctx context.Context, id manage.JobBatchID) (bool, error)
-	status(ctx context.Context, job trackedJob) (State, error)
+	// list yields the jobs of one name that are in the queue, or for Failed in its dead-letter queue.
+	list(ctx context.Context, queue, name string, state State) iter.Seq2[manage.PeekedMessage, error]
+	reports() reportStore
+	runs() runStore
 	schedules() scheduleStore
 }
 
@@ -94,69 +96,6 @@ func (c *Client) SendMessage(ctx context.Context, m fila.Message) (Receipt, erro
 	return c.send(ctx, m, m.FairnessKey)
 }
 
-// Status needs the grant to consume from the job's queue and from its dead-letter queue. The queue
-// remembers a job for its dedup-window.
-func (c *Client) Status(ctx context.Context, id TrackingID) (State, error) {
-	job, err := id.parse()
-	if err != nil {
-		return Unknown, err
-	}
-	return c.backend.status(ctx, job)
-}
-
-// Wait returns the final state of a tracked job, which may be [Unknown]. It polls [Client.Status],
-// also through an outage. Limit it with [context.WithTimeout]. If ctx ends, Wait returns the last
-// known state with an error that wraps the context's cause, and the job continues.
-func (c *Client) Wait(ctx context.Context, id TrackingID) (State, error) {
-	known, latest := Unknown, "the broker has not answered"
-	for polls := 0; ; polls++ {
-		switch state, err := c.Status(ctx, id); {
-		case err == nil && state != Waiting && state != Running:
-			return state, nil
-		case err == nil:
-			known, latest = state, "it is still "+string(state)
-		case ctx.Err() != nil:
-		case tanda.Retryable(err):
-			latest = "the last request failed: " + err.Error()
-		default:
-			return known, err
-		}
-		delay := link.Backoff(20*time.Millisecond, time.Second, polls)
-		if err := link.Sleep(ctx, delay); err != nil {
-			return known, fmt.Errorf("the job has not ended: %w; %s", err, latest)
-		}
-	}
-}
-
-// Cancel removes a job, and reports false if the job is gone. It fails with [manage.MessageLeased]
-// while the job runs.
-func (c *Client) Cancel(ctx context.Context, id TrackingID) (bool, error) {
-	return c.CancelWith(ctx, id, manage.CancelOptions{})
-}
-
-// ForceCancel is Cancel, but also removes a running job, whose worker then cancels the handler.
-func (c *Client) ForceCancel(ctx context.Context, id TrackingID) (bool, error) {
-	return c.CancelWith(ctx, id, manage.CancelOptions{Force: true})
-}
-
-// CancelWith is Cancel with options. Without ForgetKey, the queue ignores a later job with the same
-// idempotency key.
-func (c *Client) CancelWith(
-	ctx context.Context, id TrackingID, opts manage.CancelOptions,
-) (bool, error) {
-	job, err := id.parse()
-	if err != nil {
-		return false, err
-	} else if c.broker == nil {
-		return false, errNoBroker
-	}
-	selector, err := c.broker.selector(ctx, job)
-	if err == nil {
-		_, err = c.broker.api.CancelWith(ctx, job.queue, selector, opts)
-	}
-	return err == nil, unlessGone(err)
-}
-
 // SetSchedules sets all schedules of an application. Call it in a deployment, and not in a worker.
 //
 // It deletes the schedules that an earlier call with this application has set and that entries
@@ -191,11 +130,11 @@ func (c *Client) Close(ctx context.Context) error {
 
 // send lets the middleware decide the tenant, unless keptTenant has one.
 func (c *Client) send(ctx context.Context, m fila.Message, keptTenant string) (Receipt, error) {
-	initial := scopeOf(m)
+	initial := originOf(m)
 	var sent atomic.Pointer[fila.Message] // A middleware may continue in another goroutine.
 	send := c.middleware.wrapSend(func(ctx context.Context, m fila.Message) (fila.Receipt, error) {
 		m.FairnessKey = cmp.Or(keptTenant, m.FairnessKey)
-		m = initial.rescope(m)
+		m = initial.reconcile(m)
 		sent.Store(&m)
 		return c.backend.send(ctx, m)
 	})

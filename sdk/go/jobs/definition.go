@@ -84,6 +84,9 @@ func (d *Definition[Args]) message(args Args, o sendOptions) (fila.Message, erro
 		return fila.Message{}, link.Invalid(fmt.Errorf("the job %q: %w", d.name, err))
 	}
 	o.apply(&m, d.name)
+	if d.onDeadLetter != nil {
+		m.Headers[onDeadLetterHeader] = d.onDeadLetter.name
+	}
 	if d.uniqueKey != nil {
 		m.Headers[uniqueHeader] = scopeOf(m).key(d.uniqueKey(args))
 	}
@@ -92,7 +95,7 @@ func (d *Definition[Args]) message(args Args, o sendOptions) (fila.Message, erro
 
 // SendBatch sends a job for each item, and closes their batch. final comes from [Definition.Final],
 // and may be nil. With [IdempotencyKey], each job's key ends with its index, so the call is safe to
-// repeat.
+// repeat. If the batch was cancelled, the error matches [ErrBatchCancelled].
 func (d *Definition[Args]) SendBatch(
 	ctx context.Context, client *Client, name string, items []Args, final *Final,
 	options ...SendOption,
@@ -174,12 +177,21 @@ func (d *Definition[Args]) ScheduleEntry(
 	}}
 }
 
-// Handle registers the job's handler. Its result has the same meaning as that of a [fila.Handler].
+// Handle registers the job's handler. Its error has the same meaning as that of a [fila.Handler],
+// unless it comes from [Run.ContinueWith]. The job's result is null; see [Definition.Returns].
 // Call Handle before [Worker.Run]. It panics if the queue already has a handler for the name.
 func (d *Definition[Args]) Handle(worker *Worker, handler func(context.Context, *Job[Args]) error) {
 	if handler == nil {
 		panic(link.ErrNilHandler)
 	}
+	d.handle(worker, func(ctx context.Context, job *Job[Args]) (any, error) {
+		return nil, handler(ctx, job)
+	})
+}
+
+func (d *Definition[Args]) handle[R any](
+	worker *Worker, handler func(context.Context, *Job[Args]) (R, error),
+) {
 	worker.add(&d.policy, func(ctx context.Context, run *Run) error {
 		job := &Job[Args]{Run: *run}
 		err := decode(&d.policy, run.Delivery.Payload, &job.Args)
@@ -189,7 +201,8 @@ func (d *Definition[Args]) Handle(worker *Worker, handler func(context.Context, 
 		} else if err != nil {
 			return err
 		}
-		return handler(ctx, job)
+		result, err := handler(ctx, job)
+		return run.finish(ctx, worker.client.middleware, result, err)
 	})
 }
 

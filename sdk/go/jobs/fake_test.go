@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -143,5 +144,27 @@ func TestTheNextDrainRunsTheHandlerOfADeadLetterOnce(t *testing.T) {
 	state, _ := fake.Client.Status(t.Context(), receipt.TrackingID)
 	if state != Failed || !slices.Equal(seen, []string{"a", "acme", "docs", errEmpty.Error()}) {
 		t.Fatalf("the job is %v, and the handler saw %q", state, seen)
+	}
+}
+
+func TestAFailedJobIsListedAndSendsItsJobForDeadLetters(t *testing.T) {
+	ctx, fake, notify := t.Context(), NewFake(), Define[DeadLetter]("notify")
+	d, worker := Define[note]("a", OnDeadLetter(notify)), NewWorker(fake.Client, nil)
+	d.Handle(worker, func(context.Context, *Job[note]) error { return errEmpty })
+	first, _ := d.Send(ctx, fake.Client, note{"x"}, Tenant("acme"), IdempotencyKey("k"))
+	second, _ := d.Send(ctx, fake.Client, note{"y"}, Tenant("acme"), IdempotencyKey("k"))
+	if waiting, _ := d.Waiting(ctx, fake.Client, 9); len(waiting) != 1 || !second.Duplicate ||
+		second.ID != first.ID {
+		t.Error(waiting, second)
+	}
+	fake.Drain(ctx, worker)
+	if failed, _ := d.Failed(ctx, fake.Client, 9); len(failed) != 1 ||
+		failed[0].Error != errEmpty.Error() {
+		t.Error(failed)
+	}
+	want := DeadLetter{"a", []byte(`{"text":"x"}`), errEmpty.Error()}
+	if sent := notify.Sent(fake); len(sent) != 1 || sent[0].Tenant != "acme" ||
+		!reflect.DeepEqual(sent[0].Args, want) {
+		t.Error(sent)
 	}
 }

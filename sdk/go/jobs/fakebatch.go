@@ -1,11 +1,14 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 
+	"tanda.invalid/tanda/fila"
 	"tanda.invalid/tanda/manage"
 )
 
@@ -18,24 +21,39 @@ type fakeBatch struct {
 }
 
 func (f *Fake) sendBatch(_ context.Context, b batch) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	defer f.change()()
 	known := f.batches[b.id]
-	if known == nil || !known.isCancelled && known.counts().Pending == 0 {
+	isRepeated := len(b.jobs) > 0 &&
+		!slices.ContainsFunc(b.jobs, func(m fila.Message) bool { return f.original(m) == nil })
+	if known == nil || !known.isCancelled && known.counts().Pending == 0 && !isRepeated {
 		known = &fakeBatch{id: b.id}
-		f.batches[b.id] = known
 	}
-	for _, m := range b.jobs {
-		job := f.record(m)
-		known.jobs, f.pending = append(known.jobs, job), append(f.pending, job)
-	}
+	err := f.addToBatch(known, b)
 	if known.isCancelled {
 		known.cancel()
-	} else if b.final != nil && known.final == nil {
+		return b.cancelled()
+	}
+	return err
+}
+
+// addToBatch needs the lock.
+func (f *Fake) addToBatch(known *fakeBatch, b batch) (err error) {
+	f.batches[b.id] = known
+	for _, m := range b.jobs {
+		if original := f.original(m); original == nil {
+			job := f.record(m)
+			known.jobs, f.pending = append(known.jobs, job), append(f.pending, job)
+		} else if original.state != Completed && !slices.Contains(known.jobs, original) {
+			text := fmt.Sprintf("the key %q belongs to a job outside the batch that has not "+
+				"completed; use another key", m.IdempotencyKey)
+			err = &manage.Error{Status: http.StatusConflict, Code: manage.BatchDuplicate, Message: text}
+		}
+	}
+	if err == nil && !known.isCancelled && b.final != nil && known.final == nil {
 		known.final, known.always = f.record(*b.final), b.always
 		f.finals = append(f.finals, known)
 	}
-	return nil
+	return err
 }
 
 func (f *Fake) batchCounts(_ context.Context, id manage.JobBatchID) (counts manage.JobBatch, _ error) {
@@ -48,8 +66,7 @@ func (f *Fake) batchCounts(_ context.Context, id manage.JobBatchID) (counts mana
 }
 
 func (f *Fake) cancelBatch(_ context.Context, id manage.JobBatchID) (bool, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	defer f.change()()
 	if f.batches[id] == nil {
 		f.batches[id] = &fakeBatch{id: id}
 	}
@@ -77,6 +94,26 @@ func (b *fakeBatch) counts() manage.JobBatch {
 	return counts
 }
 
+// report returns the report of the parent that has continued with this batch.
+func (b *fakeBatch) report() Report {
+	counts := b.counts()
+	report := Report{State: Running}
+	failed := slices.IndexFunc(b.jobs, func(job *fakeJob) bool { return job.state == Failed })
+	switch {
+	case b.isCancelled:
+		report.State = Cancelled
+	case failed >= 0:
+		report.State, report.Error = Failed, b.jobs[failed].failure
+	case counts.Pending == 0:
+		report = b.final.report()
+	}
+	report.Parts = cmp.Or(report.Parts, &PartCounts{
+		Total: counts.Total, Pending: counts.Pending, Completed: counts.Completed,
+		Failed: counts.Failed, Removed: counts.Removed,
+	})
+	return report
+}
+
 func (b *fakeBatch) cancel() bool {
 	jobs := b.jobs
 	if b.final != nil {
@@ -84,8 +121,8 @@ func (b *fakeBatch) cancel() bool {
 	}
 	hasEffect := len(jobs) == 0
 	for _, job := range jobs {
-		if job.state == Waiting || job.state == Running {
-			job.state, hasEffect = Cancelled, true
+		if job.cancel() {
+			job.hasFreedKey, hasEffect = true, true
 		}
 	}
 	changed := hasEffect && !b.isCancelled

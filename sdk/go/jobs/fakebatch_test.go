@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"testing"
+
+	"tanda.invalid/tanda/fila"
 )
 
 func TestTheFinalJobOfTheFakeFollowsItsBatch(t *testing.T) {
@@ -44,7 +46,9 @@ func TestTheFinalJobOfTheFakeFollowsItsBatch(t *testing.T) {
 			}
 		}
 		cancel(test.cancelsBefore)
-		if err := page.SendBatch(t.Context(), fake.Client, "doc", []note{{"bad"}, {"good"}}, test.final); err != nil {
+		err := page.SendBatch(t.Context(), fake.Client, "doc", []note{{"bad"}, {"good"}}, test.final)
+		if isBlocked := errors.Is(err, ErrBatchCancelled); isBlocked != test.cancelsBefore ||
+			err != nil && !(isBlocked && errors.Is(err, fila.ErrPermanent)) {
 			t.Fatal(name, err)
 		}
 		cancel(test.cancelsAfter)

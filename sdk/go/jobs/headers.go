@@ -34,6 +34,10 @@ func headersFor(m fila.Message, s manage.JobSettings) (map[string]string, error)
 		return nil, invalid("the queue %q has no dead-letter target, so it would delete a failed job; "+
 			"run `tanda queue update %[1]s --dead-letter-queue true`, or set expect-drops", m.Queue)
 	}
+	if name := m.Headers[onDeadLetterHeader]; name != "" && !s.HasReports {
+		return nil, invalid("the broker would not send the job %q of OnDeadLetter; %s",
+			name, upgradeBroker)
+	}
 	const ignored = "the queue %q would ignore %s; it needs %s"
 	if m.IdempotencyKey != "" && !s.HasIdempotencyKeys {
 		const setting = "idempotency-key as its dedup-key"

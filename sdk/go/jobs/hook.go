@@ -2,6 +2,8 @@ package jobs
 
 import (
 	"context"
+	"io"
+	"net/url"
 
 	"tanda.invalid/tanda/fila"
 	"tanda.invalid/tanda/internal/hook"
@@ -19,4 +21,14 @@ var (
 	queueNames     = hook.QueueNames.(func(context.Context, *manage.Client) ([]string, error))
 	ownSetting     = hook.OwnSetting.(func(context.Context, *manage.Client, string, string) (any, error))
 	changeSettings = hook.ChangeSettings.(func(context.Context, *manage.Client, string, manage.Settings) error)
+
+	setResult       = hook.SetResult.(func(d *fila.Delivery, json []byte, whyMissing string))
+	setProgress     = hook.SetProgress.(func(d *fila.Delivery, json []byte))
+	finalJobRequest = hook.FinalJobRequest.(func(*manage.FinalJob) any)
+	callRoute       = hook.CallRoute.(func(
+		_ context.Context, _ *manage.Client, method string, path []string, _ url.Values, body, result any,
+	) error)
+	upgradeRoute = hook.UpgradeRoute.(func(
+		_ context.Context, _ *manage.Client, route, protocol string,
+	) (io.ReadWriteCloser, error))
 )

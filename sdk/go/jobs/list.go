@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -16,7 +17,9 @@ type Listed[Args any] struct {
 	Args       Args
 	// ArgsErr says why Args is incomplete, which may also be why the job has failed.
 	ArgsErr error
-	// Message has the job's attempts and times, and the error of a failed job.
+	// Error says why the job has failed. It is "" for a waiting job.
+	Error string
+	// Message has the job's attempts and times.
 	Message manage.Message
 
 	_ struct{}
@@ -25,24 +28,18 @@ type Listed[Args any] struct {
 func list[Args any](
 	ctx context.Context, c *Client, p *policy, state State, limit int,
 ) (found []Listed[Args], _ error) {
-	queue, err := queueToList(ctx, c, p.queue, state)
-	if err != nil {
-		return nil, unlessGone(err)
-	} else if limit < 1 {
+	if limit < 1 {
 		return nil, invalid("the limit is %d, but must be positive", limit)
 	}
-	payloadBytes := maxListedPayload
 	for _, name := range p.names() {
-		headers := map[string]string{NameHeader: name}
-		opts := manage.PeekOptions{Headers: headers, PayloadBytes: &payloadBytes}
-		for m, err := range c.broker.api.Peek(ctx, queue, opts) {
+		for m, err := range c.backend.list(ctx, p.queue, name, state) {
 			if err != nil {
 				return nil, unlessGone(err)
 			}
 			if state == Waiting && stateInQueue(&m.Message) != Waiting {
 				continue
 			}
-			if found = append(found, newListed[Args](p, m)); len(found) == limit {
+			if found = append(found, newListed[Args](p, m, state)); len(found) == limit {
 				return found, nil
 			}
 		}
@@ -50,29 +47,23 @@ func list[Args any](
 	return found, nil
 }
 
-func queueToList(ctx context.Context, c *Client, queue string, state State) (string, error) {
-	if c.broker == nil {
-		return "", errNoBroker
-	} else if state == Waiting {
-		return queue, nil
-	}
-	var deadLetters string
-	err := c.broker.queues.require(ctx, queue, func(s manage.JobSettings) error {
-		if deadLetters = s.DeadLetterQueue; deadLetters == "" {
-			return invalid("the queue %q has no dead-letter queue that this login may read; "+
-				"set dead-letter-queue, or add the grant to consume from it", queue)
-		}
-		return nil
-	})
-	return deadLetters, err
-}
-
-func newListed[Args any](p *policy, m manage.PeekedMessage) Listed[Args] {
+func newListed[Args any](p *policy, m manage.PeekedMessage, state State) Listed[Args] {
 	job := Listed[Args]{ID: m.ID, Tenant: m.FairnessKey, Message: m.Message}
+	if state == Failed {
+		job.Error = errorOf(&m.Message)
+	}
 	if m.Truncated {
 		job.ArgsErr = fmt.Errorf("a list omits arguments above %d bytes", maxListedPayload)
 	} else {
 		job.ArgsErr = decode(p, m.Payload, &job.Args)
 	}
 	return job
+}
+
+// errorOf returns the handler's error, or a reason such as "expired".
+func errorOf(m *manage.Message) string {
+	if m.DeadLetter == nil {
+		return ""
+	}
+	return cmp.Or(m.DeadLetter.Error, m.DeadLetter.Reason)
 }

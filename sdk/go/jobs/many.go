@@ -5,21 +5,30 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+
+	"tanda.invalid/tanda/fila"
 )
 
 const windowJobs = 256
 
-// Entry is a job for [Client.SendMany]. [Definition.Entry] creates it.
+// Entry is a job for [Client.SendMany] or [Run.ContinueWith]. [Definition.Entry] creates it.
 type Entry struct {
-	send func(context.Context, *Client) (Receipt, error)
+	message func(context.Context) (fila.Message, error)
 }
 
-// Entry returns the arguments of [Definition.Send] for [Client.SendMany], which reports their
-// errors.
+// Entry returns the arguments of [Definition.Send] for a later call, which reports their errors.
 func (d *Definition[Args]) Entry(args Args, options ...SendOption) Entry {
-	return Entry{func(ctx context.Context, client *Client) (Receipt, error) {
-		return d.Send(ctx, client, args, options...)
+	return Entry{func(ctx context.Context) (fila.Message, error) {
+		return d.Message(ctx, args, options...)
 	}}
+}
+
+func (e Entry) send(ctx context.Context, client *Client) (Receipt, error) {
+	m, err := e.message(ctx)
+	if err != nil {
+		return Receipt{}, err
+	}
+	return client.send(ctx, m, "")
 }
 
 // Result is the outcome of one job of [Client.SendMany].
@@ -33,7 +42,7 @@ type Result struct {
 // first window in which a send fails, and also returns the first error. The jobs beyond the end of
 // the results were not sent. The middleware runs concurrently for the jobs of a window.
 func (c *Client) SendMany(ctx context.Context, entries ...Entry) ([]Result, error) {
-	if i := slices.IndexFunc(entries, func(it Entry) bool { return it.send == nil }); i >= 0 {
+	if i := slices.IndexFunc(entries, func(it Entry) bool { return it.message == nil }); i >= 0 {
 		return nil, invalid("job %d is empty; use Definition.Entry", i)
 	}
 	results := make([]Result, len(entries))

@@ -36,7 +36,8 @@ func Delay(d time.Duration) SendOption { return func(o *sendOptions) { o.delay =
 // dedup-window. It also lets the client resend the job after a reconnect.
 func IdempotencyKey(key string) SendOption { return func(o *sendOptions) { o.key = key } }
 
-// Track gives the job a random idempotency key unless it has one, and so a [TrackingID].
+// Track makes the broker keep the job's [Report]. The job gets a random idempotency key unless it
+// has one, and so a [TrackingID].
 func Track() SendOption { return func(o *sendOptions) { o.track = true } }
 
 // Priority lets the job run before those with a lower one.
@@ -63,8 +64,13 @@ func Cost(cost float64) SendOption {
 // Batch adds the job to a batch of its queue and tenant.
 func Batch(name string) SendOption { return Header(batchHeader, name) }
 
-// Header adds a header to the job's message.
+// Header adds a header to the job's message. The send refuses tanda-track, tanda-on-dead-letter and
+// tanda-continued.
 func Header(name, value string) SendOption {
+	if name == trackHeader || name == onDeadLetterHeader || name == continuedHeader {
+		return refuse(fmt.Errorf(
+			"the header %q is reserved; use Track, OnDeadLetter or ContinueWith", name))
+	}
 	return func(o *sendOptions) {
 		if o.headers == nil {
 			o.headers = map[string]string{}
@@ -105,5 +111,8 @@ func (o sendOptions) apply(m *fila.Message, name string) {
 	}
 	if o.key != "" {
 		m.IdempotencyKey = scopeOf(*m).key(o.key)
+	}
+	if o.track {
+		m.Headers[trackHeader] = m.IdempotencyKey
 	}
 }

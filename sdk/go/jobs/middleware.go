@@ -13,11 +13,13 @@ import (
 // Middleware wraps each send and each run of a client. Either function may be nil.
 type Middleware struct {
 	// Send may change the message's headers, and its tenant in FairnessKey. The idempotency key and
-	// the unique key then move to that tenant, unless the middleware has replaced them. For
-	// [Definition.Prepare], a schedule or a job of [Definition.SendBatch], next sends nothing, and
-	// returns an empty receipt. A schedule takes only the tenant from the changed message.
+	// the unique key then move to that tenant, unless the middleware has replaced them. A change to
+	// a header that [Header] refuses has no effect. For [Definition.Prepare], a schedule, a batch or
+	// a continuation, next sends nothing, and returns an empty receipt. A schedule takes only the
+	// tenant from the changed message.
 	Send func(ctx context.Context, m fila.Message, next SendFunc) (fila.Receipt, error)
-	// Run is called on the handler's goroutine. next decodes the arguments, and calls the handler.
+	// Run is called on the handler's goroutine. next decodes the arguments, calls the handler, and
+	// sends its continuation.
 	Run func(ctx context.Context, run *Run, next RunFunc) error
 
 	_ struct{}
@@ -54,7 +56,7 @@ func (c chain) collect(ctx context.Context, m fila.Message, add func(fila.Messag
 
 // prepare returns m as the middleware leaves it.
 func (c chain) prepare(ctx context.Context, m fila.Message) (fila.Message, error) {
-	initial := scopeOf(m)
+	initial := originOf(m)
 	var prepared atomic.Pointer[fila.Message] // A middleware may continue in another goroutine.
 	m.Headers = maps.Clone(m.Headers)
 	if err := c.collect(ctx, m, func(m fila.Message) { prepared.Store(&m) }); err != nil {
@@ -63,16 +65,16 @@ func (c chain) prepare(ctx context.Context, m fila.Message) (fila.Message, error
 		return fila.Message{}, invalid("a middleware has dropped the job %q; let it call next or "+
 			"return an error", initial.name)
 	}
-	return initial.rescope(*prepared.Load()), nil
+	return initial.reconcile(*prepared.Load()), nil
 }
 
 // withTenant takes only the tenant from the middleware. A header such as a trace's belongs to the
 // call that sets a schedule, and not to each occurrence.
 func (c chain) withTenant(ctx context.Context, m fila.Message) (fila.Message, error) {
-	initial := scopeOf(m)
+	initial := originOf(m)
 	prepared, err := c.prepare(ctx, m)
 	m.FairnessKey = prepared.FairnessKey
-	return initial.rescope(m), err
+	return initial.reconcile(m), err
 }
 
 func (c chain) wrapRun(handle RunFunc) RunFunc {

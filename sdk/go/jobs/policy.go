@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -41,6 +42,21 @@ func FormerArguments(paths ...string) Option {
 	return func(p *policy) { p.formerArguments = append(p.formerArguments, paths...) }
 }
 
+// OnDeadLetter makes the broker send a job whenever this one is dead-lettered or dropped, unless an
+// overflow is the reason. That job gets the same tenant. It must have the same queue, and no
+// OnDeadLetter itself.
+func OnDeadLetter(job *Definition[DeadLetter]) Option {
+	return func(p *policy) { p.onDeadLetter = &job.policy }
+}
+
+// DeadLetter is the arguments of a job for [OnDeadLetter].
+type DeadLetter struct {
+	// Name and Args are those of the failed job. Args is null if its payload is no JSON or too large.
+	Name  string         `json:"name"`
+	Args  jsontext.Value `json:"args"`
+	Error string         `json:"error"`
+}
+
 // policy is the part of a definition that does not depend on the type of its arguments.
 type policy struct {
 	name, queue                  string
@@ -48,6 +64,7 @@ type policy struct {
 	attempts                     int // 0 leaves the limit to the queue.
 	backoffInitial, backoffLimit time.Duration
 	timeout                      time.Duration // 0 leaves the limit to the worker.
+	onDeadLetter                 *policy
 }
 
 func (p *policy) names() []string { return append([]string{p.name}, p.formerNames...) }
@@ -63,6 +80,13 @@ func (p *policy) check() error {
 	case p.backoffInitial < 0, p.backoffLimit < p.backoffInitial:
 		return fmt.Errorf("the backoff is from %v to %v; it must start between 0 and its limit",
 			p.backoffInitial, p.backoffLimit)
+	case p.onDeadLetter == nil:
+	case p.onDeadLetter.queue != p.queue:
+		return fmt.Errorf("the job %q of OnDeadLetter has the queue %q; define it on %q",
+			p.onDeadLetter.name, p.onDeadLetter.queue, p.queue)
+	case p.onDeadLetter.onDeadLetter != nil:
+		return fmt.Errorf("the job %q of OnDeadLetter has that option itself; remove it there",
+			p.onDeadLetter.name)
 	}
 	return nil
 }

@@ -48,10 +48,7 @@ func (q *queues) ensure(ctx context.Context, queue string, use func() error) err
 	q.cache.Delete(queue)
 	source, hasSource := strings.CutSuffix(queue, ".dlq")
 	if hasSource {
-		err = q.ensure(ctx, source, func() error {
-			_, err := q.readForSend(ctx, source)
-			return err
-		})
+		err = q.ensureExists(ctx, source)
 	} else {
 		err = outlast(ctx, tanda.Retryable, func() error { return q.create(ctx, queue) })
 	}
@@ -69,6 +66,14 @@ func (q *queues) ensure(ctx context.Context, queue string, use func() error) err
 			source, queue, err)
 	}
 	return err
+}
+
+// ensureExists asks the broker, because the cache may still have a deleted queue.
+func (q *queues) ensureExists(ctx context.Context, queue string) error {
+	return q.ensure(ctx, queue, func() error {
+		_, err := q.readForSend(ctx, queue)
+		return err
+	})
 }
 
 func isMissing(err error) bool {
@@ -130,6 +135,17 @@ func (q *queues) require(
 		return err
 	}
 	return check(settings)
+}
+
+func (q *queues) deadLetterQueue(ctx context.Context, queue string) (name string, err error) {
+	err = q.require(ctx, queue, func(s manage.JobSettings) error {
+		if name = s.DeadLetterQueue; name == "" {
+			return invalid("the queue %q has no dead-letter queue that this login may read; "+
+				"set dead-letter-queue, or add the grant to consume from it", queue)
+		}
+		return nil
+	})
+	return name, err
 }
 
 func (q *queues) settings(ctx context.Context, queue string) (manage.JobSettings, error) {

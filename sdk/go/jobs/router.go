@@ -16,32 +16,12 @@ import (
 	"tanda.invalid/tanda/manage"
 )
 
-// Job is one run of a job, with its arguments.
-type Job[Args any] struct {
-	Args Args
-	Run
-}
-
-// Run describes one run of a job.
-type Run struct {
-	// Name is the definition's current name, even if the job was sent with a former one.
-	Name, Tenant string
-	// Attempt is 1 for the first run. IsLast means that no retry follows a failure.
-	Attempt int
-	IsLast  bool
-	// Batch is the batch whose final job this is, or nil.
-	Batch *FinishedBatch
-	// Delivery has the job's ID and headers.
-	Delivery *fila.Delivery
-
-	_ struct{}
-}
-
 var errOverlap = errors.New("an earlier run of the unique job has not returned")
 
 type route struct {
 	*policy
 	handle RunFunc // Includes the middleware.
+	store  runStore
 }
 
 // router passes the deliveries of one queue to the handlers of one worker.
@@ -51,6 +31,7 @@ type router struct {
 	pool    *link.HandlerPool
 	timeout time.Duration
 	queues  *queues
+	runs    brokerRuns
 	initial atomic.Value // The manage.JobSettings at the start, in case the cache drops them.
 	running sync.Map     // Has the key of each unique job whose handler has not returned.
 	log     *slog.Logger
@@ -91,6 +72,10 @@ func (r *router) handle(ctx context.Context, d *fila.Delivery) (result error) {
 		return postponeUnknown(noHandler(name))
 	}
 	attempt := int(d.Attempt)
+	// A continuation that is complete counts even if the job has no attempt left.
+	if hasContinued, err := r.runs.hasContinued(ctx, d); hasContinued || err != nil {
+		return route.apply(err, attempt)
+	}
 	if route.attempts > 0 && attempt > route.attempts {
 		return fila.Permanent(fmt.Errorf(
 			"the job %q has used its %d attempts; the last one may have crashed or timed out",
@@ -119,7 +104,9 @@ func (r route) onTimeout(d *fila.Delivery, timeout error) error {
 }
 
 func (r route) run(ctx context.Context, d *fila.Delivery, queue manage.JobSettings) error {
-	run := &Run{Name: r.name, Tenant: d.FairnessKey, Attempt: int(d.Attempt), Delivery: d}
+	run := &Run{
+		Name: r.name, Tenant: d.FairnessKey, Attempt: int(d.Attempt), Delivery: d, store: r.store,
+	}
 	run.IsLast, run.Batch = r.isLast(run.Attempt, queue), finishedBatch(d.Headers)
 	return r.handle(context.WithValue(ctx, runKey{}, run), run)
 }

@@ -5,9 +5,15 @@ import (
 	"tanda.invalid/tanda/manage"
 )
 
-// TrackingID is the handle of a job for [Client.Status], [Client.Wait] and [Client.Cancel]. An
-// application can store it as text, and every SDK reads it.
+// TrackingID is the handle of a job for [Client.Inspect], [Client.Result], [Client.Cancel] and the
+// like. An application can store it as text, and every SDK reads it.
 type TrackingID string
+
+// TrackingID returns the ID of the job that is sent with this [IdempotencyKey] and tenant, without
+// I/O. tenant is the one that the middleware leaves, or "" for none.
+func (d *Definition[Args]) TrackingID(idempotencyKey, tenant string) TrackingID {
+	return TrackingID(counted(d.queue) + scope{d.name, tenant}.key(idempotencyKey))
+}
 
 func trackingID(m fila.Message) TrackingID {
 	if m.IdempotencyKey == "" {
@@ -25,6 +31,8 @@ func (id TrackingID) isValid() bool {
 }
 
 type trackedJob struct{ queue, tenant, key string }
+
+func (j trackedJob) handle() string { return counted(j.queue) + j.key }
 
 func (id TrackingID) parse() (trackedJob, error) {
 	queue, key, hasQueue := cutCounted(string(id))
@@ -50,25 +58,7 @@ const (
 	Unknown   State = "unknown"
 )
 
-func stateOf(found manage.MessageDetails, queue string) State {
-	switch {
-	case found.Message != nil && found.Queue != queue:
-		return Failed
-	case found.Message != nil:
-		return stateInQueue(found.Message)
-	case found.Outcome == nil:
-		return Unknown
-	}
-	switch found.Outcome.Kind {
-	case "completed", "delivered":
-		return Completed
-	case "dead_lettered", "failed", "expired", "dropped":
-		return Failed
-	case "purged", "cancelled", "replaced":
-		return Cancelled
-	}
-	return Unknown
-}
+func (s State) isFinal() bool { return s != Waiting && s != Running }
 
 func stateInQueue(m *manage.Message) State {
 	switch m.State {

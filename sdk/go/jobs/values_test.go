@@ -40,7 +40,7 @@ func receive[Args any](payload string, options ...Option) (got Args, _ error) {
 		return nil
 	})
 	m := fila.Message{Queue: "jobs", Headers: map[string]string{NameHeader: "a"}, Payload: []byte(payload)}
-	err := fake.run(context.Background(), worker, &fakeJob{m, Waiting})
+	err := fake.run(context.Background(), worker, &fakeJob{Message: m, state: Waiting})
 	return got, err
 }
 

@@ -62,7 +62,10 @@ func (w *Worker) Run(ctx context.Context) error {
 	b := w.client.broker
 	for queue, routes := range w.queues {
 		pool := link.NewHandlerPool(ctx, w.opts.Concurrency)
-		r := &router{queue: queue, routes: routes, pool: pool, timeout: w.opts.Timeout, queues: b.queues, log: b.log}
+		r := &router{
+			queue: queue, routes: routes, pool: pool, timeout: w.opts.Timeout,
+			queues: b.queues, runs: brokerRuns{b}, log: b.log,
+		}
 		// Joining first keeps a worker that subscribes sooner from postponing this one's jobs.
 		b.peers.join(r)
 		defer b.peers.leave(r)
@@ -85,7 +88,7 @@ func (w *Worker) add(p *policy, handle RunFunc) {
 		if _, ok := w.queues[p.queue][name]; ok {
 			panic(fmt.Errorf("jobs: the queue %q already has a handler for %q", p.queue, name))
 		}
-		w.queues[p.queue][name] = route{p, w.client.middleware.wrapRun(handle)}
+		w.queues[p.queue][name] = route{p, w.client.middleware.wrapRun(handle), w.client.backend.runs()}
 	}
 }
 

@@ -2,6 +2,7 @@ package manage
 
 import (
 	"context"
+	"io"
 	"net/http/httptrace"
 	"sync/atomic"
 	"time"
@@ -20,7 +21,10 @@ type attempt struct {
 
 	status int
 	body   []byte
-	err    error // It is also set for a status of 300 or above.
+	// protocol is the one to upgrade to, or "". The status 101 then sets socket.
+	protocol string
+	socket   io.ReadWriteCloser
+	err      error // It is also set for a status of 300 or above.
 }
 
 // track returns the request's context, which records its progress, and ends once it has waited for

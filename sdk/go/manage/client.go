@@ -223,7 +223,7 @@ func (c *Client) Cancel(ctx context.Context, queue string, s Selector) (MessageI
 	return details.MessageInfo, err
 }
 
-// ForceCancel is Cancel, but also ends a lease. The worker cancels the handler at its next renewal.
+// ForceCancel is Cancel, but also ends a lease. The worker then cancels the handler.
 func (c *Client) ForceCancel(ctx context.Context, queue string, s Selector) (MessageInfo, error) {
 	details, err := c.CancelWith(ctx, queue, s, CancelOptions{Force: true})
 	return details.MessageInfo, err
@@ -514,8 +514,12 @@ func (c *Client) message(ctx context.Context, r request) (MessageDetails, error)
 }
 
 func (c *Client) path(queue string, rest ...string) []string {
+	return c.vhostPath(append([]string{"queues", queue}, rest...))
+}
+
+func (c *Client) vhostPath(rest []string) []string {
 	if c.vhost == "" {
-		return append([]string{"api", "tanda", "queues", queue}, rest...)
+		return append([]string{"api", "tanda"}, rest...)
 	}
-	return append([]string{"api", "tanda", "vhosts", c.vhost, "queues", queue}, rest...)
+	return append([]string{"api", "tanda", "vhosts", c.vhost}, rest...)
 }

@@ -91,12 +91,10 @@ func newEndpoint(base string, opts *Options) (*endpoint, error) {
 }
 
 // call decodes the response into result. A nil result expects a response without content.
-func (e *endpoint) call(ctx context.Context, r request, result any) (err error) {
-	var token *link.Token
-	if e.tokens != nil {
-		if token, err = e.tokens.Current(ctx); err != nil {
-			return err
-		}
+func (e *endpoint) call(ctx context.Context, r request, result any) error {
+	token, err := e.token(ctx)
+	if err != nil {
+		return err
 	}
 	exchange := func(ctx context.Context, a *attempt) { a.err = e.callHost(ctx, a, token, r) }
 	a := round{&e.hosts, r.method, exchange}.run(ctx)
@@ -104,6 +102,40 @@ func (e *endpoint) call(ctx context.Context, r request, result any) (err error) 
 		return a.err
 	}
 	return decodeError(a.status, a.body)
+}
+
+// upgrade switches a connection to protocol. The connection leaves the pool, and outlasts ctx.
+func (e *endpoint) upgrade(
+	ctx context.Context, path []string, protocol string,
+) (io.ReadWriteCloser, error) {
+	token, err := e.token(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var chosen *attempt
+	decided, decide := context.WithCancel(context.Background())
+	defer decide()
+	chosen = round{&e.hosts, http.MethodGet, func(ctx context.Context, a *attempt) {
+		a.protocol = protocol
+		a.err = e.callHost(ctx, a, token, request{method: http.MethodGet, path: path})
+		context.AfterFunc(decided, func() {
+			if a != chosen && a.socket != nil { // Attempts overlap, so several can succeed.
+				a.socket.Close()
+			}
+		})
+	}}.run(ctx)
+	if chosen.err == nil && chosen.socket == nil {
+		return nil, decodeError(chosen.status, chosen.body)
+	}
+	return chosen.socket, chosen.err
+}
+
+// token returns nil if the client has another login.
+func (e *endpoint) token(ctx context.Context) (*link.Token, error) {
+	if e.tokens == nil {
+		return nil, nil
+	}
+	return e.tokens.Current(ctx)
 }
 
 func (e *endpoint) callHost(ctx context.Context, a *attempt, token *link.Token, r request) error {
@@ -117,7 +149,7 @@ func (e *endpoint) callHost(ctx context.Context, a *attempt, token *link.Token, 
 	if token != nil {
 		encoded.Header.Set("Authorization", "Bearer "+token.Text)
 	}
-	a.status, a.body, err = e.exchange(encoded)
+	err = e.exchange(encoded, a)
 	if token != nil && a.status == http.StatusUnauthorized {
 		e.tokens.Invalidate(token)
 	}
@@ -165,14 +197,25 @@ func checkSegment(segment string) error {
 	return nil
 }
 
-func (e *endpoint) exchange(r *http.Request) (status int, body []byte, err error) {
+// exchange stores the response in a.
+func (e *endpoint) exchange(r *http.Request, a *attempt) error {
+	if a.protocol != "" {
+		r.Header.Set("Connection", "upgrade")
+		r.Header.Set("Upgrade", a.protocol)
+	}
 	response, err := e.transport.RoundTrip(r)
 	if err != nil {
-		return 0, nil, err
+		return err
+	}
+	a.status = response.StatusCode
+	if socket, ok := response.Body.(io.ReadWriteCloser); ok && a.protocol != "" {
+		a.socket = socket
+		return nil
 	}
 	defer response.Body.Close()
-	if body, err = io.ReadAll(io.LimitReader(response.Body, maxResponse+1)); len(body) > maxResponse {
-		err = fmt.Errorf("the response exceeds %d bytes; check the URL", maxResponse)
+	a.body, err = io.ReadAll(io.LimitReader(response.Body, maxResponse+1))
+	if len(a.body) > maxResponse {
+		return fmt.Errorf("the response exceeds %d bytes; check the URL", maxResponse)
 	}
-	return response.StatusCode, body, err
+	return err
 }

@@ -96,20 +96,27 @@ func (id JobBatchID) jobs(messages []fila.Message, header string) ([]fila.Messag
 
 func (o CloseJobBatchOptions) request() any {
 	body := map[string]any{"allow_empty": o.AllowEmpty}
-	if job := o.Then; job != nil {
-		body["then"] = struct {
-			Queue       string            `json:"queue"`
-			Payload     string            `json:"payload"`
-			Encoding    string            `json:"payload_encoding"`
-			Headers     map[string]string `json:"headers,omitempty"`
-			ContentType string            `json:"content_type,omitempty"`
-			IsStrict    bool              `json:"only_if_completed,omitzero"`
-		}{job.Queue, base64.StdEncoding.EncodeToString(job.Payload), "base64", job.Headers, job.ContentType, !job.Always}
+	if o.Then != nil {
+		body["then"] = finalJobRequest(o.Then)
 	}
 	if len(o.duplicates) > 0 {
 		body["duplicates"] = o.duplicates
 	}
 	return body
+}
+
+func finalJobRequest(job *FinalJob) any {
+	return struct {
+		Queue       string            `json:"queue"`
+		Payload     string            `json:"payload"`
+		Encoding    string            `json:"payload_encoding"`
+		Headers     map[string]string `json:"headers,omitempty"`
+		ContentType string            `json:"content_type,omitempty"`
+		IsStrict    bool              `json:"only_if_completed,omitzero"`
+	}{
+		job.Queue, base64.StdEncoding.EncodeToString(job.Payload), "base64", job.Headers,
+		job.ContentType, !job.Always,
+	}
 }
 
 type jobBatchResponse struct {

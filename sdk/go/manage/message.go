@@ -48,7 +48,7 @@ func (o ShowOptions) query() url.Values {
 
 // CancelOptions configures [Client.CancelWith].
 type CancelOptions struct {
-	// Force also ends a lease. The worker cancels the handler at its next renewal.
+	// Force also ends a lease. The worker then cancels the handler.
 	Force bool
 	// ForgetKey frees the deduplication key, so that the job can be sent again.
 	ForgetKey bool

@@ -9,6 +9,8 @@ var (
 	// ConnectedAddr is a func(*fila.Client) string. It returns the address of the default
 	// connection, or "" during a reconnect.
 	ConnectedAddr any
+	// SetResult and SetProgress are the functions of those names in package fila.
+	SetResult, SetProgress any
 	// FollowAddr is a func(*manage.Client, func() string). Whenever the function returns another
 	// address, the client's requests start with that host.
 	FollowAddr any
@@ -16,4 +18,6 @@ var (
 	QueueNames any
 	// OwnSetting and ChangeSettings are the functions of those names in package manage.
 	OwnSetting, ChangeSettings any
+	// CallRoute, UpgradeRoute and FinalJobRequest are the functions of those names in package manage.
+	CallRoute, UpgradeRoute, FinalJobRequest any
 )

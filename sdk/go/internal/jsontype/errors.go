@@ -17,12 +17,25 @@ const maxNames = 16
 // so only the repetition of a failed call uses it.
 var withPosition = jsonv1.ReportErrorsWithLegacySemantics(false)
 
-// MarshalError says why value cannot be encoded, and names the field.
-func MarshalError(value any, options json.Options) error {
-	_, err := json.Marshal(value, options, withPosition)
+// FormError names the field of a value that cannot be encoded.
+type FormError struct {
+	Problem string
+	Cause   error // It may quote the value.
+}
+
+func (e *FormError) Error() string { return fmt.Sprintf("%s: %v", e.Problem, e.Cause) }
+func (e *FormError) Unwrap() error { return e.Cause }
+
+// Marshal encodes a value with [Options]. It returns a [*FormError], or the error of [Loss].
+func Marshal(value any) ([]byte, error) {
+	text, err := json.Marshal(value, Options)
+	if err == nil {
+		return text, Loss(value)
+	}
+	_, err = json.Marshal(value, Options, withPosition)
 	pointer, cause := position(err)
 	path, _ := resolve(reflect.TypeOf(value), pointer)
-	return fmt.Errorf("%s has no JSON form: %w", subject(path), cause)
+	return nil, &FormError{subject(path) + " has no JSON form", cause}
 }
 
 // Mismatch says which field of t refuses the payload. The decoder's own text may quote a value.

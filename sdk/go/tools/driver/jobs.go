@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"time"
@@ -15,8 +15,10 @@ import (
 // jobsHandle is a client with its definitions and workers.
 type jobsHandle struct {
 	client      *jobs.Client
+	fake        *jobs.Fake
 	sendWait    time.Duration // 0 is no limit.
 	definitions sync.Map      // By name.
+	returning   sync.Map      // The keys are the names of the definitions with a result.
 	workers     sync.Map      // The keys are the workers.
 }
 
@@ -33,6 +35,37 @@ func (h *jobsHandle) definition(name string) *jobs.Definition[jobArgs] {
 	return d
 }
 
+func (h *jobsHandle) define(a object) {
+	name, backoff := a.string("name"), a.object("backoff")
+	options := []jobs.Option{
+		jobs.Queue(a.string("queue")), jobs.Attempts(a.int("attempts")),
+		jobs.FormerNames(a.strings("former_names")...), jobs.Timeout(a.ms("timeout_ms")),
+		jobs.FormerArguments(a.strings("former_arguments")...),
+		jobs.Backoff(backoff.ms("initial_ms"), backoff.ms("max_ms")),
+	}
+	if other := a.string("on_dead_letter"); other != "" {
+		d, ok := definitionOf[jobs.DeadLetter](h, other)
+		if !ok {
+			panic(fmt.Errorf("the compiler refuses %q, which lacks name, args and error", other))
+		}
+		options = append(options, jobs.OnDeadLetter(d))
+	}
+	switch {
+	case a.bool("takes_dead_letter"):
+		h.definitions.Store(name, jobs.Define[jobs.DeadLetter](name, options...))
+	case a.bool("typed"):
+		h.definitions.Store(name, jobs.Define[typedArgs](name, options...))
+	case a.bool("unique"):
+		d := jobs.Define[jobArgs](name, options...)
+		h.definitions.Store(name, d.Unique(func(args jobArgs) string { return *args.Text }))
+	default:
+		h.definitions.Store(name, jobs.Define[jobArgs](name, options...))
+	}
+	if a.bool("returns") {
+		h.returning.Store(name, nil)
+	}
+}
+
 func (h *jobsHandle) send(ctx context.Context, a object) (jobs.Receipt, error) {
 	ctx, cancel := h.limit(ctx)
 	defer cancel()
@@ -41,6 +74,28 @@ func (h *jobsHandle) send(ctx context.Context, a object) (jobs.Receipt, error) {
 	}
 	d := h.definition(a.string("name"))
 	return d.Send(ctx, h.client, argsOf(a.object("args")), sendOptions(a)...)
+}
+
+func (h *jobsHandle) sendBatch(ctx context.Context, a object) error {
+	ctx, cancel := h.limit(ctx)
+	defer cancel()
+	var final *jobs.Final
+	if f := a.object("final"); f != nil {
+		final = h.definition(f.string("name")).Final(argsOf(f.object("args")))
+		if f.bool("always") {
+			final = final.Always()
+		}
+	}
+	d, items := h.definition(a.string("name")), each(a.objects("items"), argsOf)
+	options := sendOptions(a)
+	if a.bool("keyed") {
+		options = append(options, jobs.IdempotencyKey("k"))
+	}
+	return d.SendBatch(ctx, h.client, a.string("batch"), items, final, options...)
+}
+
+func (h *jobsHandle) entry(a object) jobs.Entry {
+	return h.definition(a.string("name")).Entry(argsOf(a.object("args")), sendOptions(a)...)
 }
 
 func (h *jobsHandle) limit(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -69,26 +124,16 @@ var jobsCommands = map[string]command{
 		if tenant, ok := a["middleware_tenant"].(string); ok {
 			opts.Middleware = append(opts.Middleware, tenantMiddleware(tenant))
 		}
+		if a.bool("fake") {
+			fake := jobs.NewFake(opts.Middleware...)
+			return keep(a, "jobs", &jobsHandle{client: fake.Client, fake: fake}, nil)
+		}
 		client, err := jobs.NewClient(a.string("url"), opts)
 		return keep(a, "jobs", &jobsHandle{client: client, sendWait: a.ms("wait_ms")}, err)
 	},
-	"jobs.define": func(_ context.Context, a object) (object, error) {
-		backoff := a.object("backoff")
-		options := []jobs.Option{
-			jobs.Queue(a.string("queue")), jobs.Attempts(a.int("attempts")),
-			jobs.FormerNames(a.strings("former_names")...), jobs.Timeout(a.ms("timeout_ms")),
-			jobs.FormerArguments(a.strings("former_arguments")...),
-			jobs.Backoff(backoff.ms("initial_ms"), backoff.ms("max_ms")),
-		}
-		if a.bool("typed") {
-			jobsOf(a).definitions.Store(a.string("name"), jobs.Define[typedArgs](a.string("name"), options...))
-			return nil, nil
-		}
-		d := jobs.Define[jobArgs](a.string("name"), options...)
-		if a.bool("unique") {
-			d = d.Unique(func(args jobArgs) string { return *args.Text })
-		}
-		jobsOf(a).definitions.Store(a.string("name"), d)
+	"jobs.define": func(_ context.Context, a object) (_ object, err error) {
+		defer func() { err, _ = recover().(error) }()
+		jobsOf(a).define(a)
 		return nil, nil
 	},
 	"jobs.send": func(ctx context.Context, a object) (object, error) {
@@ -104,22 +149,7 @@ var jobsCommands = map[string]command{
 	"jobs.send_message": sendJobMessage,
 	"jobs.send_many":    sendManyJobs,
 	"jobs.send_batch": func(ctx context.Context, a object) (object, error) {
-		h := jobsOf(a)
-		ctx, cancel := h.limit(ctx)
-		defer cancel()
-		var final *jobs.Final
-		if f := a.object("final"); f != nil {
-			final = h.definition(f.string("name")).Final(argsOf(f.object("args")))
-			if f.bool("always") {
-				final = final.Always()
-			}
-		}
-		d, items := h.definition(a.string("name")), each(a.objects("items"), argsOf)
-		options := sendOptions(a)
-		if a.bool("keyed") {
-			options = append(options, jobs.IdempotencyKey("k"))
-		}
-		return nil, d.SendBatch(ctx, h.client, a.string("batch"), items, final, options...)
+		return nil, jobsOf(a).sendBatch(ctx, a)
 	},
 	"jobs.batch_counts": func(ctx context.Context, a object) (object, error) {
 		counts, err := namedBatch(a).Counts(ctx)
@@ -156,24 +186,6 @@ var jobsCommands = map[string]command{
 	"jobs.apply_queues": func(ctx context.Context, a object) (object, error) {
 		return nil, jobsOf(a).client.ApplyQueues(ctx)
 	},
-	"jobs.wait": func(ctx context.Context, a object) (object, error) {
-		ctx, cancel := context.WithTimeout(ctx, a.ms("timeout_ms"))
-		defer cancel()
-		state, err := jobsOf(a).client.Wait(ctx, jobs.TrackingID(a.string("handle")))
-		if errors.Is(err, context.DeadlineExceeded) {
-			return object{"timed_out": true}, nil
-		}
-		return object{"state": state}, err
-	},
-	"jobs.status": func(ctx context.Context, a object) (object, error) {
-		state, err := jobsOf(a).client.Status(ctx, jobs.TrackingID(a.string("handle")))
-		return object{"state": state}, err
-	},
-	"jobs.cancel": func(ctx context.Context, a object) (object, error) {
-		opts := manage.CancelOptions{Force: a.bool("force"), ForgetKey: a.bool("forget_key")}
-		cancelled, err := jobsOf(a).client.CancelWith(ctx, jobs.TrackingID(a.string("handle")), opts)
-		return object{"cancelled": cancelled}, err
-	},
 	"jobs.list": func(ctx context.Context, a object) (object, error) {
 		d := jobsOf(a).definition(a.string("name"))
 		list := d.Waiting
@@ -183,8 +195,8 @@ var jobsCommands = map[string]command{
 		found, err := list(ctx, jobsOf(a).client, 1000)
 		return object{"jobs": each(found, func(j jobs.Listed[jobArgs]) object {
 			job := object{"id": j.ID, "args": j.Args, "tenant": j.Tenant}
-			if cause := j.Message.DeadLetter; cause != nil {
-				job["error"] = cause.Error
+			if j.Error != "" {
+				job["error"] = j.Error
 			}
 			return job
 		})}, err

@@ -21,9 +21,7 @@ func sendJobMessage(ctx context.Context, a object) (object, error) {
 
 func sendManyJobs(ctx context.Context, a object) (object, error) {
 	h := jobsOf(a)
-	entries := each(a.objects("items"), func(it object) jobs.Entry {
-		return h.definition(it.string("name")).Entry(argsOf(it.object("args")), sendOptions(it)...)
-	})
+	entries := each(a.objects("items"), h.entry)
 	results, _ := h.client.SendMany(ctx, entries...) // The results have the error too.
 	return object{"results": each(results, func(it jobs.Result) object {
 		return outcome(jobReceipt(it.Receipt), it.Err)

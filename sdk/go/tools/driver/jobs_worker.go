@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"tanda.invalid/tanda/fila"
@@ -28,11 +27,7 @@ var jobsWorkerCommands = map[string]command{
 		})
 		worker.Throttle(each(a.objects("throttles"), throttle)...)
 		for _, name := range a.strings("names") {
-			if d, ok := definitionOf[typedArgs](h, name); ok {
-				d.Handle(worker, jobHandler[typedArgs](a))
-			} else {
-				h.definition(name).Handle(worker, jobHandler[jobArgs](a))
-			}
+			addHandler(worker, name, a)
 		}
 		ctx, cancel := context.WithCancel(ctx)
 		w := &jobsWorker{cancel, make(chan struct{})}
@@ -45,48 +40,18 @@ var jobsWorkerCommands = map[string]command{
 		}()
 		return keep(a, "worker", w, nil)
 	},
-	"jobs.finish": func(_ context.Context, a object) (object, error) {
-		lookup[chan object](a, "run") <- a
-		return nil, nil
+	"jobs.drain": func(ctx context.Context, a object) (object, error) {
+		h := jobsOf(a)
+		worker := jobs.NewWorker(h.client, nil)
+		for name := range h.definitions.Range {
+			addHandler(worker, name.(string), object{"jobs": a["jobs"], "worker": a["jobs"]})
+		}
+		return nil, h.fake.Drain(ctx, worker)
 	},
 	"jobs.stop": func(_ context.Context, a object) (object, error) {
 		lookup[*jobsWorker](a, "worker").stop()
 		return nil, nil
 	},
-}
-
-func jobHandler[Args interface{ object() object }](a object) func(context.Context, *jobs.Job[Args]) error {
-	return func(ctx context.Context, job *jobs.Job[Args]) error {
-		finished := make(chan object, 1)
-		emit(object{
-			"event": "run", "worker": a["worker"], "run": number(finished), "name": job.Name,
-			"args": job.Args.object(), "tenant": job.Tenant, "attempt": job.Attempt, "is_last": job.IsLast,
-			"middleware": ctx.Value(lettersKey{}), "batch": finishedBatch(job.Batch),
-		})
-		if a.bool("ignore_cancel") {
-			ctx = context.WithoutCancel(ctx)
-		}
-		select {
-		case finish := <-finished:
-			return finishJob(ctx, jobsOf(a), finish)
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
-func finishJob(ctx context.Context, h *jobsHandle, a object) error {
-	if child := a.object("child"); child != nil {
-		if _, err := h.send(ctx, child); err != nil {
-			return err
-		}
-	}
-	if a["error"] == nil {
-		return nil
-	} else if a.bool("permanent") {
-		return fila.Permanent(errors.New(a.string("error")))
-	}
-	return errors.New(a.string("error"))
 }
 
 func tenantMiddleware(tenant string) jobs.Middleware {

@@ -18,6 +18,7 @@ import (
 	"tanda.invalid/tanda"
 	"tanda.invalid/tanda/fila"
 	"tanda.invalid/tanda/firemq"
+	"tanda.invalid/tanda/jobs"
 	"tanda.invalid/tanda/manage"
 )
 
@@ -84,7 +85,7 @@ func run(ctx context.Context, a object) (object, error) {
 	default:
 		for _, commands := range []map[string]command{
 			fireCommands, filaCommands, workerCommands, manageCommands, jobBatchCommands,
-			jobsCommands, jobsWorkerCommands,
+			jobsCommands, jobsWorkerCommands, jobsReportCommands, jobRunCommands,
 		} {
 			if run := commands[op]; run != nil {
 				return run(ctx, a)
@@ -133,6 +134,8 @@ func outcome(result object, err error) object {
 	var fireErr *firemq.Error
 	var httpErr *manage.Error
 	switch {
+	case errors.As(err, new(*jobs.FailedError)):
+		failure["kind"] = "job_failed"
 	case errors.As(err, &httpErr):
 		failure["kind"], failure["code"], failure["status"] = "http", httpErr.Code, httpErr.Status
 	case errors.As(err, &filaErr):
@@ -144,6 +147,8 @@ func outcome(result object, err error) object {
 	}
 	for kind, target := range map[string]error{
 		"unroutable": firemq.ErrUnroutable, "nacked": firemq.ErrNacked, "unsupported": errUnsupported,
+		"job_cancelled": jobs.ErrCancelled, "no_result": jobs.ErrNoResult,
+		"batch_cancelled": jobs.ErrBatchCancelled,
 	} {
 		if errors.Is(err, target) {
 			failure["kind"] = kind
