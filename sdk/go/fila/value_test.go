@@ -33,8 +33,8 @@ func TestAcksHaveValuesOnlyIfOneHasAResult(t *testing.T) {
 			sendAck(m, ack[0], ack[1])
 		}
 		n := len(acks)
-		body := slices.Concat(
-			encode(uint32(n)), bytes.Repeat([]byte("a"), n), make([]byte, n*nameBytes), []byte(values))
+		items, names := bytes.Repeat([]byte("a"), n), make([]byte, n*nameBytes)
+		body := slices.Concat(encode(uint32(n)), items, names, []byte(values))
 		want := filawire.Frame{Op: filawire.Ack, ID: 1, Body: body}.Append(nil, 1<<20)
 		if got := m.flush(nil); !bytes.Equal(got, want) {
 			t.Errorf("sent %q, want %q", got, want)

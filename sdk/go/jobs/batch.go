@@ -10,8 +10,8 @@ import (
 	"tanda.invalid/tanda/manage"
 )
 
-// ErrBatchCancelled means that [NamedBatch.Cancel] has blocked the name of a batch, so the broker has
-// removed its jobs. It fails a handler permanently.
+// ErrBatchCancelled means that [NamedBatch.Cancel] has blocked the name of a batch, so the broker
+// has removed its jobs. It fails a handler permanently.
 var ErrBatchCancelled = fila.Permanent(errors.New("the batch was cancelled"))
 
 type batch struct {

@@ -58,8 +58,10 @@ func newBroker(url string, opts Options) (*broker, error) {
 	followAddr(api, conn.addr)
 	queues := &queues{api: api, alive: alive, timeout: outageWait, limits: newDeclaredLimits()}
 	log := link.Limited(cmp.Or(opts.Logger, slog.Default()))
-	watches := &watches{api: api, alive: alive}
-	return &broker{api: api, fila: conn, queues: queues, watches: watches, log: log, stop: stop}, nil
+	return &broker{
+		api: api, fila: conn, queues: queues, watches: &watches{api: api, alive: alive},
+		log: log, stop: stop,
+	}, nil
 }
 
 func httpOptions(u link.URL, opts Options) *manage.Options {
@@ -176,7 +178,9 @@ func (b *broker) list(
 	if state == Failed {
 		var err error
 		if queue, err = b.queues.deadLetterQueue(ctx, queue); err != nil {
-			return func(yield func(manage.PeekedMessage, error) bool) { yield(manage.PeekedMessage{}, err) }
+			return func(yield func(manage.PeekedMessage, error) bool) {
+				yield(manage.PeekedMessage{}, err)
+			}
 		}
 	}
 	headers := map[string]string{NameHeader: name}

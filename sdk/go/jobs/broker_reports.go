@@ -17,7 +17,8 @@ import (
 type brokerReports struct{ *broker }
 
 func (b brokerReports) read(ctx context.Context, job trackedJob) (report Report, err error) {
-	err = callRoute(ctx, b.api, http.MethodGet, []string{"reports", job.handle()}, nil, nil, &report)
+	path := []string{"reports", job.handle()}
+	err = callRoute(ctx, b.api, http.MethodGet, path, nil, nil, &report)
 	if lacksReports(err) {
 		return messageLookup(b).read(ctx, job)
 	}
@@ -30,7 +31,8 @@ func (b brokerReports) cancel(
 	var reply struct{ Cancelled bool }
 	path := []string{"reports", job.handle(), "cancel"}
 	query := url.Values{
-		"force": {strconv.FormatBool(opts.Force)}, "forget_key": {strconv.FormatBool(opts.ForgetKey)},
+		"force":      {strconv.FormatBool(opts.Force)},
+		"forget_key": {strconv.FormatBool(opts.ForgetKey)},
 	}
 	err := callRoute(ctx, b.api, http.MethodPost, path, query, nil, &reply)
 	if lacksReports(err) {

@@ -54,8 +54,11 @@ type backend interface {
 	sendBatch(ctx context.Context, b batch) error
 	batchCounts(ctx context.Context, id manage.JobBatchID) (manage.JobBatch, error)
 	cancelBatch(ctx context.Context, id manage.JobBatchID) (bool, error)
-	// list yields the jobs of one name that are in the queue, or for Failed in its dead-letter queue.
-	list(ctx context.Context, queue, name string, state State) iter.Seq2[manage.PeekedMessage, error]
+	// list yields the jobs of one name that are in the queue, or for Failed in its dead-letter
+	// queue.
+	list(
+		ctx context.Context, queue, name string, state State,
+	) iter.Seq2[manage.PeekedMessage, error]
 	reports() reportStore
 	runs() runStore
 	schedules() scheduleStore

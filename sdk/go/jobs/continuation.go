@@ -35,7 +35,8 @@ func (c *continuation) batch(ctx context.Context, tenant string, middleware chai
 	var all []fila.Message
 	for _, entry := range append(slices.Clip(c.parts), c.then) {
 		if entry.message == nil {
-			return batch{}, fila.Permanent(invalid("job %d is empty; use Definition.Entry", len(all)))
+			err := invalid("job %d is empty; use Definition.Entry", len(all))
+			return batch{}, fila.Permanent(err)
 		}
 		m, err := entry.message(ctx)
 		if err != nil {

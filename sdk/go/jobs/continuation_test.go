@@ -69,14 +69,14 @@ func TestAParentHasTheOutcomeOfItsContinuation(t *testing.T) {
 }
 
 func TestAWrongContinuationFailsPermanently(t *testing.T) {
-	then := mergeJob.Entry(struct{}{})
+	part, then := partJob.Entry(note{"x"}), mergeJob.Entry(struct{}{})
 	for reason, jobs := range map[string][2]Entry{
 		`the tenant "other"`:       {partJob.Entry(note{"x"}, Tenant("other")), then},
 		`"parts" and "jobs"`:       {splitJob.Entry(note{"x"}), then},
 		`"part" has its own idemp`: {partJob.Entry(note{"x"}, Track()), then},
-		`"merge" has its own idem`: {partJob.Entry(note{"x"}), mergeJob.Entry(struct{}{}, Track())},
-		"cannot have the Delay":    {partJob.Entry(note{"x"}), mergeJob.Entry(struct{}{}, Delay(1))},
-		"job 2 is empty":           {partJob.Entry(note{"x"}), {}},
+		`"merge" has its own idem`: {part, mergeJob.Entry(struct{}{}, Track())},
+		"cannot have the Delay":    {part, mergeJob.Entry(struct{}{}, Delay(1))},
+		"job 2 is empty":           {part, {}},
 		errEmpty.Error():           {partJob.Entry(note{}), then},
 	} {
 		_, _, err := continueWith(t, append(partsOf("1"), jobs[0]), jobs[1])
@@ -107,7 +107,8 @@ func TestAParentWithAClosedContinuationIsAckedEvenWithoutAttempts(t *testing.T) 
 		`200 {"closed":true}`: fila.Acked, `200 {"closed":false}`: fila.Rejected,
 	} {
 		b, _ := serve(t, answer)
-		r := &router{routes: map[string]route{"a": {policy: &policy{attempts: 1}}}, runs: brokerRuns{b}}
+		routes := map[string]route{"a": {policy: &policy{attempts: 1}}}
+		r := &router{routes: routes, runs: brokerRuns{b}}
 		d := fila.NewRecorder(nil).Delivery
 		d.Attempt, d.Headers = 2, map[string]string{NameHeader: "a", continuedHeader: "1"}
 		if got := fila.SettlementOf(r.handle(t.Context(), d)); got.Kind != want {

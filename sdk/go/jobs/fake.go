@@ -69,8 +69,8 @@ func (f *Fake) Schedules() map[string]fila.Message {
 
 // Drain runs each recorded job once, including those that handlers send. The final jobs of finished
 // batches and continuations run last. Drain stops at the first error, and does not recover a panic.
-// The next call runs the failed job's [OnDeadLetter], and its handler on NAME.dlq if worker has one.
-// Create worker with the fake's client.
+// The next call runs the failed job's [OnDeadLetter], and its handler on NAME.dlq if worker has
+// one. Create worker with the fake's client.
 //
 // Drain fails once it has run 10,000 jobs more than were waiting, because a job that sends itself
 // would never let it return.
@@ -132,7 +132,8 @@ func (f *Fake) settle(d *fila.Delivery, outcome error) State {
 		job.state = Completed
 	} else if job.state == Running {
 		text := link.ErrorText(outcome)
-		job.state, job.failure = Failed, strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "")
+		job.state = Failed
+		job.failure = strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "")
 		f.deadLetters = append(f.deadLetters, job.deadLetter())
 		if job.Headers[onDeadLetterHeader] != "" {
 			f.pending = append(f.pending, f.record(job.onDeadLetter()))

@@ -14,10 +14,10 @@ import (
 
 // fakeBatch is a batch of a [Fake]. Its counts follow from the states of its jobs.
 type fakeBatch struct {
-	id                  manage.JobBatchID
-	jobs                []*fakeJob
-	final               *fakeJob
-	always, isCancelled bool
+	id                            manage.JobBatchID
+	jobs                          []*fakeJob
+	final                         *fakeJob
+	always, isClosed, isCancelled bool
 }
 
 func (f *Fake) sendBatch(_ context.Context, b batch) error {
@@ -25,7 +25,7 @@ func (f *Fake) sendBatch(_ context.Context, b batch) error {
 	known := f.batches[b.id]
 	isRepeated := len(b.jobs) > 0 &&
 		!slices.ContainsFunc(b.jobs, func(m fila.Message) bool { return f.original(m) == nil })
-	if known == nil || !known.isCancelled && known.counts().Pending == 0 && !isRepeated {
+	if known == nil || known.hasEnded() && !isRepeated {
 		known = &fakeBatch{id: b.id}
 	}
 	err := f.addToBatch(known, b)
@@ -44,11 +44,14 @@ func (f *Fake) addToBatch(known *fakeBatch, b batch) (err error) {
 			job := f.record(m)
 			known.jobs, f.pending = append(known.jobs, job), append(f.pending, job)
 		} else if original.state != Completed && !slices.Contains(known.jobs, original) {
-			text := fmt.Sprintf("the key %q belongs to a job outside the batch that has not "+
-				"completed; use another key", m.IdempotencyKey)
-			err = &manage.Error{Status: http.StatusConflict, Code: manage.BatchDuplicate, Message: text}
+			text := fmt.Sprintf("the job with the key %q is a duplicate of one outside the batch "+
+				"that has not completed; use another key", m.IdempotencyKey)
+			err = &manage.Error{
+				Status: http.StatusConflict, Code: manage.BatchDuplicate, Message: text,
+			}
 		}
 	}
+	known.isClosed = known.isClosed || err == nil
 	if err == nil && !known.isCancelled && b.final != nil && known.final == nil {
 		known.final, known.always = f.record(*b.final), b.always
 		f.finals = append(f.finals, known)
@@ -86,12 +89,19 @@ func (b *fakeBatch) counts() manage.JobBatch {
 	switch {
 	case b.isCancelled:
 		counts.State = "cancelled"
+	case !b.isClosed:
+		counts.State = "open"
 	case counts.Pending > 0:
 		counts.State = "closed"
 	case b.final != nil && !b.always && counts.Completed < counts.Total:
 		counts.State = "failed"
 	}
 	return counts
+}
+
+// hasEnded reports whether a new job starts another batch of the name.
+func (b *fakeBatch) hasEnded() bool {
+	return b.isClosed && !b.isCancelled && b.counts().Pending == 0
 }
 
 // report returns the report of the parent that has continued with this batch.

@@ -46,7 +46,8 @@ func TestTheFinalJobOfTheFakeFollowsItsBatch(t *testing.T) {
 			}
 		}
 		cancel(test.cancelsBefore)
-		err := page.SendBatch(t.Context(), fake.Client, "doc", []note{{"bad"}, {"good"}}, test.final)
+		pages := []note{{"bad"}, {"good"}}
+		err := page.SendBatch(t.Context(), fake.Client, "doc", pages, test.final)
 		if isBlocked := errors.Is(err, ErrBatchCancelled); isBlocked != test.cancelsBefore ||
 			err != nil && !(isBlocked && errors.Is(err, fila.ErrPermanent)) {
 			t.Fatal(name, err)

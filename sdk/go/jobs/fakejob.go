@@ -80,7 +80,9 @@ func (j *fakeJob) onDeadLetter() fila.Message {
 		return strings.HasPrefix(name, "tanda-") || strings.HasPrefix(name, "x-batch")
 	})
 	headers[NameHeader] = j.Headers[onDeadLetterHeader]
-	return fila.Message{Queue: j.Queue, FairnessKey: j.FairnessKey, Headers: headers, Payload: payload}
+	return fila.Message{
+		Queue: j.Queue, FairnessKey: j.FairnessKey, Headers: headers, Payload: payload,
+	}
 }
 
 // peeked reads only fields that never change.

@@ -26,7 +26,8 @@ var (
 	setProgress     = hook.SetProgress.(func(d *fila.Delivery, json []byte))
 	finalJobRequest = hook.FinalJobRequest.(func(*manage.FinalJob) any)
 	callRoute       = hook.CallRoute.(func(
-		_ context.Context, _ *manage.Client, method string, path []string, _ url.Values, body, result any,
+		_ context.Context, _ *manage.Client, method string, path []string, _ url.Values,
+		body, result any,
 	) error)
 	upgradeRoute = hook.UpgradeRoute.(func(
 		_ context.Context, _ *manage.Client, route, protocol string,

@@ -14,9 +14,9 @@ import (
 type Middleware struct {
 	// Send may change the message's headers, and its tenant in FairnessKey. The idempotency key and
 	// the unique key then move to that tenant, unless the middleware has replaced them. A change to
-	// a header that [Header] refuses has no effect. For [Definition.Prepare], a schedule, a batch or
-	// a continuation, next sends nothing, and returns an empty receipt. A schedule takes only the
-	// tenant from the changed message.
+	// a header that [Header] refuses has no effect. For [Definition.Prepare], a schedule, a batch
+	// or a continuation, next sends nothing, and returns an empty receipt. A schedule takes only
+	// the tenant from the changed message.
 	Send func(ctx context.Context, m fila.Message, next SendFunc) (fila.Receipt, error)
 	// Run is called on the handler's goroutine. next decodes the arguments, calls the handler, and
 	// sends its continuation.

@@ -51,7 +51,8 @@ func OnDeadLetter(job *Definition[DeadLetter]) Option {
 
 // DeadLetter is the arguments of a job for [OnDeadLetter].
 type DeadLetter struct {
-	// Name and Args are those of the failed job. Args is null if its payload is no JSON or too large.
+	// Name and Args are those of the failed job. Args is null if its payload is no JSON or too
+	// large.
 	Name  string         `json:"name"`
 	Args  jsontext.Value `json:"args"`
 	Error string         `json:"error"`

@@ -11,8 +11,8 @@ import (
 	"tanda.invalid/tanda/manage"
 )
 
-// Report describes a tracked job. After [Run.ContinueWith], it has the counts of the parts, and then
-// the state, progress and result of the final job.
+// Report describes a tracked job. After [Run.ContinueWith], it has the counts of the parts, and
+// then the state, progress and result of the final job.
 type Report struct {
 	State State `json:"state"`
 	// ID is that of the job that has the key, or "".
@@ -72,9 +72,9 @@ func (c *Client) Status(ctx context.Context, id TrackingID) (State, error) {
 	return report.State, err
 }
 
-// Watch iterates over a job's present report and its changes, also through an outage, and ends after
-// the final state. A slow loop skips to the latest report. An error is the last item. If ctx ends,
-// that error wraps the context's cause, and the job continues.
+// Watch iterates over a job's present report and its changes, also through an outage, and ends
+// after the final state. A slow loop skips to the latest report. An error is the last item. If ctx
+// ends, that error wraps the context's cause, and the job continues.
 //
 // One connection serves all watches of the client.
 func (c *Client) Watch(ctx context.Context, id TrackingID) iter.Seq2[Report, error] {

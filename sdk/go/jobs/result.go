@@ -36,8 +36,8 @@ func (e *FailedError) Error() string { return "the job has failed: " + e.Reason 
 // ResultDefinition is a [Definition] whose handler returns a result of the type R.
 type ResultDefinition[Args, R any] struct{ *Definition[Args] }
 
-// Returns gives the job a result, which travels as the arguments do, but may be any JSON value. Call
-// it after [Definition.Unique].
+// Returns gives the job a result, which travels as the arguments do, but may be any JSON value.
+// Call it after [Definition.Unique].
 func (d *Definition[Args]) Returns[R any]() *ResultDefinition[Args, R] {
 	return &ResultDefinition[Args, R]{d}
 }
@@ -105,7 +105,7 @@ func (s storedResult) decode[R any]() (none R, _ error) {
 		return none, fmt.Errorf("%w: %s", ErrNoResult, s.WhyMissing)
 	} else if json.Unmarshal(s.JSON, &result, jsontype.Options) != nil {
 		mismatch := jsontype.Mismatch(reflect.TypeFor[R](), s.JSON, jsontype.Options)
-		return none, fmt.Errorf("%w: %s; use the type that its handler returns", ErrNoResult, mismatch)
+		return none, fmt.Errorf("%w: %s; use the handler's type", ErrNoResult, mismatch)
 	}
 	return result, nil
 }

@@ -107,7 +107,8 @@ func TestOnlyTheSDKSetsTheReservedHeaders(t *testing.T) {
 	trySend(fake, note{"x"}, IdempotencyKey("other"))
 	for i, want := range []string{"1:a:4:acme:k|notify|", "||"} {
 		h := fake.Messages()[i].Headers
-		if got := h[trackHeader] + "|" + h[onDeadLetterHeader] + "|" + h[continuedHeader]; got != want {
+		got := h[trackHeader] + "|" + h[onDeadLetterHeader] + "|" + h[continuedHeader]
+		if got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

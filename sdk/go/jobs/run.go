@@ -83,7 +83,7 @@ func (r *Run) PartResults[Args, R any](
 		for from := new(0); from != nil; {
 			page, err := r.resultPage(ctx, *from)
 			if err != nil {
-				yield(*new(R), fmt.Errorf("reading the results of the parts %q: %w", parts.name, err))
+				yield(*new(R), fmt.Errorf("reading the results of %q: %w", parts.name, err))
 				return
 			}
 			for i, stored := range page.Results {
@@ -102,7 +102,7 @@ func (r *Run) PartResults[Args, R any](
 
 func (r *Run) resultPage(ctx context.Context, from int) (resultPage, error) {
 	if r.store == nil || r.Batch == nil {
-		return resultPage{}, invalid("the job %q is no final job; send it with ContinueWith", r.Name)
+		return resultPage{}, invalid("the job %q is no final job; use ContinueWith", r.Name)
 	}
 	return r.store.partResults(ctx, r.Delivery, from)
 }

@@ -22,8 +22,8 @@ type watches struct {
 	failures int
 }
 
-// follow passes a job's reports to yield. It returns nil once yield returns false, and otherwise why
-// the watch or its connection has ended.
+// follow passes a job's reports to yield. It returns nil once yield returns false, and otherwise
+// why the watch or its connection has ended.
 func (w *watches) follow(ctx context.Context, job trackedJob, yield func(Report) bool) (err error) {
 	conn := w.current.Load()
 	if conn.needsReplacement() {

@@ -190,7 +190,8 @@ func TestARefusedWatchFailsWithTheErrorOfTheRoute(t *testing.T) {
 			peer := <-s.peers
 			fmt.Fprintf(peer, `{"id":%d,"status":403,%s`+"\n", (<-peer.requests).ID, refusal)
 		}()
-		if _, err := s.client.Wait(t.Context(), watched); !errors.Is(err, manage.Code("forbidden")) {
+		_, err := s.client.Wait(t.Context(), watched)
+		if !errors.Is(err, manage.Code("forbidden")) {
 			t.Error(err)
 		}
 	})

@@ -88,7 +88,9 @@ func (w *Worker) add(p *policy, handle RunFunc) {
 		if _, ok := w.queues[p.queue][name]; ok {
 			panic(fmt.Errorf("jobs: the queue %q already has a handler for %q", p.queue, name))
 		}
-		w.queues[p.queue][name] = route{p, w.client.middleware.wrapRun(handle), w.client.backend.runs()}
+		w.queues[p.queue][name] = route{
+			p, w.client.middleware.wrapRun(handle), w.client.backend.runs(),
+		}
 	}
 }
 

@@ -9,12 +9,14 @@ import (
 )
 
 func init() {
-	hook.CallRoute, hook.UpgradeRoute, hook.FinalJobRequest = callRoute, upgradeRoute, finalJobRequest
+	hook.CallRoute, hook.UpgradeRoute = callRoute, upgradeRoute
+	hook.FinalJobRequest = finalJobRequest
 }
 
 // callRoute gives package jobs the routes of the client's virtual host that only named jobs use.
 func callRoute(
-	ctx context.Context, c *Client, method string, path []string, query url.Values, body, result any,
+	ctx context.Context, c *Client, method string, path []string, query url.Values,
+	body, result any,
 ) error {
 	return c.api.call(ctx, request{method, c.vhostPath(path), query, body}, result)
 }

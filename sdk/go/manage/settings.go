@@ -40,8 +40,8 @@ type JobSettings struct {
 	DeadLetterQueue string `json:"dead_letter_queue"`
 	// LosesFailedJobs means that the queue has neither a dead-letter target nor expect-drops.
 	LosesFailedJobs bool `json:"loses_failed_jobs"`
-	// HasReports means that the broker stores reports, sends jobs for dead letters, and lets batches
-	// fail. A cluster must be finalized for that.
+	// HasReports means that the broker stores reports, sends jobs for dead letters, and lets
+	// batches fail. A cluster must be finalized for that.
 	HasReports bool `json:"has_reports"`
 
 	_ struct{}

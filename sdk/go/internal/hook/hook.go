@@ -18,6 +18,7 @@ var (
 	QueueNames any
 	// OwnSetting and ChangeSettings are the functions of those names in package manage.
 	OwnSetting, ChangeSettings any
-	// CallRoute, UpgradeRoute and FinalJobRequest are the functions of those names in package manage.
+	// CallRoute, UpgradeRoute and FinalJobRequest are the functions of those names in package
+	// manage.
 	CallRoute, UpgradeRoute, FinalJobRequest any
 )
