@@ -19,7 +19,7 @@ use crate::error::RequestError;
 use crate::fila::shell::Fila;
 use crate::lease::Lease;
 use crate::message_id::MessageId;
-use crate::settle::{Settlement, extend};
+use crate::settle::{ItemValue, Settlement, extend};
 use crate::worker::CancelCause;
 
 /// The broker takes a postponement without a delay for a failure.
@@ -49,6 +49,8 @@ pub struct Delivery {
     pub(crate) exceeds_prefetch: bool,
     is_released: AtomicBool,
     cancel_cause: OnceLock<CancelCause>,
+    /// What the acknowledgement of a tracked job stores.
+    pub(crate) result: OnceLock<ItemValue>,
 }
 
 impl Delivery {
@@ -78,6 +80,7 @@ impl Delivery {
             exceeds_prefetch: false,
             is_released: AtomicBool::new(false),
             cancel_cause: OnceLock::new(),
+            result: OnceLock::new(),
         };
         Ok((delivery, offset + reader.offset()))
     }

@@ -3,19 +3,20 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, SystemTime};
 
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::delivery::{DeliveryBatch, DeliveryMeta};
 use tanda_wire::fila::resume::{DeliveryName, HeldDelivery};
 use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::error::RequestError;
 use crate::fila::shell::job::SettleKind;
 use crate::fila::shell::resume::Resume;
 use crate::message::whole_ms;
+use crate::settle::ItemValue;
 
 const SWEEP_LEN_MIN: usize = 1024;
 
@@ -44,8 +45,10 @@ pub(crate) struct Lease {
     is_ended: AtomicBool,
     /// A nack may have reached the broker, so no other request may be sent.
     is_nacked: AtomicBool,
-    /// Wakes the renewals after a cancellation.
-    pub(crate) cancelled: Notify,
+    /// Every renewal repeats it, because the broker keeps it only in memory.
+    progress: Mutex<Option<ItemValue>>,
+    /// Wakes the renewals after a cancellation, or to send the progress.
+    pub(crate) changed: Notify,
 }
 
 impl Lease {
@@ -62,7 +65,8 @@ impl Lease {
             length_ms: length_ms.into(),
             is_ended: false.into(),
             is_nacked: false.into(),
-            cancelled: Notify::new(),
+            progress: Mutex::default(),
+            changed: Notify::new(),
         }
     }
 
@@ -120,6 +124,22 @@ impl Lease {
 
     pub(crate) fn is_nacked(&self) -> bool {
         self.is_nacked.load(SeqCst)
+    }
+
+    /// Returns at `deadline`, or earlier if a cancellation ends the lease.
+    pub(crate) async fn wait_for_end(&self, deadline: Instant) {
+        while !self.is_ended() && timeout_at(deadline, self.changed.notified()).await.is_ok() {}
+    }
+
+    pub(crate) fn progress(&self) -> MutexGuard<'_, Option<ItemValue>> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Asks for a renewal if the job has a progress.
+    pub(crate) fn send_progress(&self) {
+        if self.progress().is_some() {
+            self.changed.notify_one();
+        }
     }
 
     /// Returns whether a request may start.
@@ -206,7 +226,7 @@ impl LeaseTable {
         let key = (Arc::clone(queue), u128::from_ne_bytes(message_id));
         if let Some(lease) = entries.latest.get(&key).and_then(Weak::upgrade) {
             lease.is_ended.store(true, SeqCst);
-            lease.cancelled.notify_one();
+            lease.changed.notify_one();
         }
     }
 }

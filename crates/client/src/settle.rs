@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tanda_wire::fila::EncodeError;
 use tanda_wire::fila::settle::{
-    AckItem, AckWriter, ExtendItem, ExtendWriter, NackItem, NackWriter,
+    AckItem, AckWriter, ExtendItem, ExtendWriter, NackItem, NackWriter, SettleValue,
 };
 use tokio::time::sleep;
 
@@ -27,6 +27,17 @@ use crate::message_id::MessageId;
 
 /// The time between a worker's attempts to settle or renew a delivery.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
+
+/// The JSON of a result or a progress, or else a text that says why a job has no result.
+pub(crate) type ItemValue = Arc<Result<String, String>>;
+
+pub(crate) fn to_wire(value: Option<&ItemValue>) -> SettleValue<'_> {
+    match value.map(|it| &**it) {
+        None => SettleValue::None,
+        Some(Ok(json)) => SettleValue::Json(json.as_bytes()),
+        Some(Err(reason)) => SettleValue::Missing(reason.as_bytes()),
+    }
+}
 
 /// A future for a batch of settlements, with one result per message, in order.
 #[derive(Debug)]
@@ -140,6 +151,7 @@ pub(crate) struct Items {
     pub(crate) body: Bytes,
     count: usize,
     pub(crate) leases: Vec<Arc<Lease>>,
+    value: Option<ItemValue>,
 }
 
 async fn settle_one(delivery: &Delivery, kind: SettleKind, body: Vec<u8>) -> SettleResult {
@@ -156,6 +168,11 @@ async fn settle_one(delivery: &Delivery, kind: SettleKind, body: Vec<u8>) -> Set
             body: body.clone(),
             count: 1,
             leases: vec![Arc::clone(lease)],
+            value: match kind {
+                SettleKind::Ack => delivery.result.get().cloned(),
+                SettleKind::Extend => lease.progress().clone(),
+                SettleKind::Nack => None,
+            },
         };
         let result = match settle(handle, kind, items, Responder::One(reply)).await {
             Ok(()) => answer.await,
@@ -192,6 +209,7 @@ async fn settle(
         body: items.body,
         count: items.count,
         leases: items.leases,
+        value: items.value,
         reply,
         retry: Retry::new(handle.shared.overload),
         _permit: permit,
@@ -217,6 +235,7 @@ pub(crate) fn encode_acks<'a>(
         body: Bytes::from(body),
         count,
         leases: Vec::new(),
+        value: None,
     })
 }
 

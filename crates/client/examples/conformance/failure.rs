@@ -121,8 +121,21 @@ impl From<JobError> for Failure {
         if let JobError::Management(error) = error {
             return error.into();
         }
-        let is_lost = matches!(error, JobError::Connect(_) | JobError::Closed);
-        Self::of_request(&error, None, is_lost).set("retryable", error.retryable())
+        let kinds = [
+            (
+                "closed",
+                matches!(error, JobError::Connect(_) | JobError::Closed),
+            ),
+            ("job_failed", matches!(error, JobError::Failed(_))),
+            ("job_cancelled", matches!(error, JobError::Cancelled)),
+            ("no_result", matches!(error, JobError::NoResult(_))),
+            (
+                "batch_cancelled",
+                matches!(error, JobError::BatchCancelled(_)),
+            ),
+        ];
+        let kind = kinds.into_iter().find(|it| it.1).map_or("other", |it| it.0);
+        Self::new(kind, &error).set("retryable", error.retryable())
     }
 }
 

@@ -1,6 +1,7 @@
-//! The commands that define, send and track named jobs.
+//! The commands that define and send named jobs.
 
 use std::collections::BTreeMap;
+use std::panic::catch_unwind;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -8,16 +9,16 @@ use data_encoding::BASE64;
 use serde_json::{Value, json};
 use tanda_client::Receipt;
 use tanda_client::jobs::{
-    Batch, Definition, JobError, JobMessage, JobWorker, Jobs, JobsBuilder, NewJob, QueueLimits,
+    Batch, Definition, Fake, JobMessage, JobWorker, Jobs, JobsBuilder, NewJob, QueueLimits,
     ScheduleEntry,
 };
-use tanda_client::management::CancelOptions;
 use tokio::time::timeout;
 
 use crate::arguments::{Arguments, With};
 use crate::failure::{Failure, Reply, done, results};
 use crate::handles::Handles;
-use crate::jobs_args::{AnyDefinition, JobArgs};
+use crate::jobs_args::{AnyDefinition, JobArgs, with_definition};
+use crate::jobs_reports;
 use crate::jobs_worker::{Letter, SetTenant, Workers};
 use crate::schedule::times;
 
@@ -35,6 +36,7 @@ struct State {
     /// Only a builder takes definitions, so `jobs.define` replaces this client until it has a
     /// worker.
     jobs: Jobs,
+    fake: Option<Fake>,
     replaced: Vec<Jobs>,
     has_worker: bool,
     send_wait: Duration,
@@ -53,7 +55,10 @@ impl Clients {
                 .queue(command.text("name"), limits(command))?,
             "apply_queues" => client()?.jobs().apply_queues().await?,
             "start" => self.workers.start(&client()?, command)?,
-            "finish" => self.workers.finish(command)?,
+            "drain" => self.workers.drain(&client()?, command).await?,
+            "finish" | "progress" | "part_results" => {
+                return self.workers.on_run(op, command).await;
+            }
             "stop" => self.workers.stop(command).await?,
             "close" => self.close(&client()?).await,
             "send" | "message" | "prepare" | "send_batch" | "schedule" => {
@@ -63,7 +68,10 @@ impl Clients {
             "send_many" => return client()?.send_many(command).await,
             "send_message" => return client()?.send_message(command).await,
             "set_schedules" => return client()?.set_schedules(command).await,
-            "status" | "wait" | "cancel" | "list" => return client()?.inspect(op, command).await,
+            "list" | "handle_of" | "status" | "wait" | "inspect" | "watch" | "result"
+            | "cancel" => {
+                return jobs_reports::execute(&*client()?, op, command).await;
+            }
             _ => return Err(Failure::unsupported(op)),
         }
         Ok(done(()))
@@ -91,6 +99,16 @@ impl Client {
         state.jobs.worker()
     }
 
+    /// Returns the fake, and the names of all definitions.
+    pub(crate) fn fake(&self) -> Result<(Fake, Vec<String>), Failure> {
+        let state = self.state();
+        let fake = state
+            .fake
+            .clone()
+            .ok_or_else(|| Failure::other("no fake"))?;
+        Ok((fake, state.definitions.keys().cloned().collect()))
+    }
+
     pub(crate) fn definition(&self, name: &str) -> Result<AnyDefinition, Failure> {
         let found = self.state().definitions.get(name).copied();
         found.ok_or_else(|| Failure::other(format!("unknown definition {name}")))
@@ -109,6 +127,7 @@ impl Client {
             .with(command.checked("priority")?, NewJob::priority)
             .with(command.duration("ttl_ms"), NewJob::ttl)
             .with(command.checked("cost")?, NewJob::cost)
+            .when(command.flag("track"), NewJob::track)
             .with(
                 command.optional_text("idempotency_key"),
                 NewJob::idempotency_key,
@@ -129,8 +148,13 @@ impl Client {
             .with(command.optional_text("middleware_tenant"), |it, tenant| {
                 it.middleware(SetTenant(tenant.to_owned()))
             });
+        let fake = command.flag("fake").then(|| builder.clone().fake());
         Ok(Self(Mutex::new(State {
-            jobs: builder.clone().build()?,
+            jobs: match &fake {
+                Some(fake) => fake.jobs().clone(),
+                None => builder.clone().build()?,
+            },
+            fake,
             builder,
             definitions: BTreeMap::new(),
             replaced: Vec::new(),
@@ -143,6 +167,8 @@ impl Client {
         let mut state = self.state();
         let definition = if command.flag("typed") {
             AnyDefinition::Typed(state.define(command)?)
+        } else if command.flag("takes_dead_letter") {
+            AnyDefinition::DeadLetter(state.define(command)?)
         } else {
             AnyDefinition::Plain(state.define(command)?)
         };
@@ -213,7 +239,7 @@ impl Client {
         Ok(json!({ "deleted": deleted.await? }))
     }
 
-    fn batch(&self, command: Arguments<'_>) -> Result<Batch, Failure> {
+    pub(crate) fn batch(&self, command: Arguments<'_>) -> Result<Batch, Failure> {
         let definition = self.definition(command.text("name"))?;
         let items = command.list("items").enumerate().map(|(index, it)| {
             let key = command.flag("keyed").then(|| format!("k/{index}"));
@@ -224,57 +250,25 @@ impl Client {
             false => Batch::then,
         };
         let final_job = Some(command.get("final")).filter(|it| !it.0.is_null());
-        Ok(definition
-            .batch(command.text("batch"))
-            .jobs(items.collect::<Result<Vec<_>, Failure>>()?)
-            .with(command.optional_text("tenant"), Batch::tenant)
-            .with(final_job.map(|it| self.job(it)).transpose()?, then))
+        Ok(
+            with_definition!(definition, it => it.batch(command.text("batch")))
+                .jobs(items.collect::<Result<Vec<_>, Failure>>()?)
+                .with(command.optional_text("tenant"), Batch::tenant)
+                .with(final_job.map(|it| self.job(it)).transpose()?, then),
+        )
     }
 
     async fn on_batch(&self, op: &str, command: Arguments<'_>) -> Reply {
         let (name, tenant) = (command.text("batch"), command.text("tenant"));
-        let batch = match self.definition(command.text("name"))? {
-            AnyDefinition::Plain(it) => self.jobs().batch(it, name, tenant),
-            AnyDefinition::Typed(it) => self.jobs().batch(it, name, tenant),
-        };
+        let definition = self.definition(command.text("name"))?;
+        let batch = with_definition!(definition, it => self.jobs().batch(it, name, tenant));
         Ok(match op {
             "cancel_batch" => json!({ "cancelled": batch.cancel().await? }),
             _ => json!({ "batch": batch.counts().await?.as_ref().map(crate::job_batch::progress) }),
         })
     }
 
-    async fn inspect(&self, op: &str, command: Arguments<'_>) -> Reply {
-        let jobs = self.jobs();
-        if op == "list" {
-            return match self.definition(command.text("name"))? {
-                AnyDefinition::Plain(it) => list(&jobs, it, command.text("state")).await,
-                AnyDefinition::Typed(it) => list(&jobs, it, command.text("state")).await,
-            };
-        }
-        let handle = command.text("handle").parse()?;
-        if op != "cancel" {
-            let state = match command.duration("timeout_ms") {
-                Some(limit) => jobs.wait(&handle, limit).await,
-                None => jobs.status(&handle).await,
-            };
-            return match state {
-                Err(JobError::WaitTimeout(_)) => Ok(json!({ "timed_out": true })),
-                state => Ok(json!({ "state": format!("{:?}", state?).to_lowercase() })),
-            };
-        }
-        let is_cancelled = if command.flag("forget_key") {
-            let options = CancelOptions::default().forget_key();
-            let options = options.when(command.flag("force"), CancelOptions::force);
-            jobs.cancel_with(&handle, options).await?
-        } else if command.flag("force") {
-            jobs.force_cancel(&handle).await?
-        } else {
-            jobs.cancel(&handle).await?
-        };
-        Ok(json!({ "cancelled": is_cancelled }))
-    }
-
-    fn jobs(&self) -> Jobs {
+    pub(crate) fn jobs(&self) -> Jobs {
         self.state().jobs.clone()
     }
 
@@ -284,40 +278,37 @@ impl Client {
 }
 
 impl State {
-    fn define<A: JobArgs>(&mut self, command: Arguments<'_>) -> Result<Definition<A>, Failure> {
+    fn define<A: JobArgs>(
+        &mut self,
+        command: Arguments<'_>,
+    ) -> Result<Definition<A, A::Result>, Failure> {
         let leak = |text: &str| &*text.to_owned().leak();
         let texts = |name| &*Vec::from_iter(command.texts(name).into_iter().map(leak)).leak();
         let backoff = command.get("backoff");
         let backoff = backoff
             .duration("initial_ms")
             .zip(backoff.duration("max_ms"));
-        let definition = Definition::new(leak(command.text("name")))
+        let mut definition = Definition::new(leak(command.text("name")))
             .former_names(texts("former_names"))
             .former_arguments(texts("former_arguments"))
             .with(command.optional_text("queue").map(leak), Definition::queue)
             .with(command.number("attempts"), Definition::attempts)
             .with(command.duration("timeout_ms"), Definition::timeout)
             .with(backoff, |it, (initial, max)| it.backoff(initial, max))
-            .when(command.flag("unique"), |it| it.unique(A::text));
-        if !self.has_worker {
+            .when(command.flag("unique"), |it| it.unique(A::text))
+            .returns();
+        let successor = self.definitions.get(command.text("on_dead_letter"));
+        if let Some(&AnyDefinition::DeadLetter(job)) = successor {
+            definition = catch_unwind(|| definition.on_dead_letter(job))
+                .map_err(|panic| Failure::other(panic.downcast_ref::<&str>().unwrap_or(&"")))?;
+        }
+        if !self.has_worker && self.fake.is_none() {
             self.builder = self.builder.clone().define(definition);
             let replaced = std::mem::replace(&mut self.jobs, self.builder.clone().build()?);
             self.replaced.push(replaced);
         }
         Ok(definition)
     }
-}
-
-async fn list<A: JobArgs>(jobs: &Jobs, definition: Definition<A>, state: &str) -> Reply {
-    let found = match state {
-        "failed" => jobs.failed(definition, usize::MAX).await?,
-        _ => jobs.waiting(definition, usize::MAX).await?,
-    };
-    let found = found.into_iter().map(|it| {
-        let args = it.args.as_ref().map(A::to_suite);
-        json!({ "id": it.id, "args": args, "tenant": it.tenant, "error": it.error })
-    });
-    Ok(json!({ "jobs": found.collect::<Value>() }))
 }
 
 fn to_suite(mut message: JobMessage) -> Value {

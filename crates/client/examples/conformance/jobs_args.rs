@@ -1,11 +1,11 @@
-//! The two types of arguments that the suite's named jobs have.
+//! The types of arguments and results that the suite's named jobs have.
 
 use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tanda_client::jobs::{Batch, Definition, NewJob};
+use tanda_client::jobs::{Definition, FailedJob, NewJob};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
@@ -16,28 +16,53 @@ const NANOS_PER_MS: i128 = 1_000_000;
 
 #[derive(Clone, Copy)]
 pub(crate) enum AnyDefinition {
-    Plain(Definition<Plain>),
-    Typed(Definition<Typed>),
+    Plain(Definition<Plain, Returned>),
+    Typed(Definition<Typed, Typed>),
+    DeadLetter(Definition<FailedJob, Returned>),
 }
+
+/// Evaluates `$body` with `$it` as the definition, whatever its types.
+macro_rules! with_definition {
+    ($any:expr, $it:ident => $body:expr) => {
+        match $any {
+            AnyDefinition::Plain($it) => $body,
+            AnyDefinition::Typed($it) => $body,
+            AnyDefinition::DeadLetter($it) => $body,
+        }
+    };
+}
+pub(crate) use with_definition;
 
 impl AnyDefinition {
     pub(crate) fn job(self, args: Arguments<'_>) -> Result<NewJob, Failure> {
-        Ok(match self {
-            Self::Plain(it) => it.job(&Plain::from_suite(args)?),
-            Self::Typed(it) => it.job(&Typed::from_suite(args)?),
-        })
+        Ok(with_definition!(self, it => it.job(&JobArgs::from_suite(args)?)))
     }
+}
 
-    pub(crate) fn batch(self, name: &str) -> Batch {
-        match self {
-            Self::Plain(it) => it.batch(name),
-            Self::Typed(it) => it.batch(name),
+/// Any JSON value, or a number that JSON lacks.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum Returned {
+    Json(Value),
+    Number(f64),
+}
+
+impl Returned {
+    fn of(finish: Arguments<'_>) -> Self {
+        match finish.flag("unencodable") {
+            true => Self::Number(f64::NAN),
+            false => Self::Json(finish.get("result").0.clone()),
         }
     }
 }
 
 /// Converts a job's arguments from and to their form in commands and events.
 pub(crate) trait JobArgs: Serialize + DeserializeOwned + Send + Sync + 'static {
+    type Result: Serialize + DeserializeOwned + Send + 'static;
+
+    /// What the handler returns after the command `jobs.finish`.
+    fn result(self, finish: Arguments<'_>) -> Self::Result;
+
     fn text(&self) -> String;
 
     fn from_suite(args: Arguments<'_>) -> Result<Self, Failure> {
@@ -56,7 +81,25 @@ pub(crate) struct Plain {
     count: i64,
 }
 
+impl JobArgs for FailedJob {
+    type Result = Returned;
+
+    fn result(self, finish: Arguments<'_>) -> Returned {
+        Returned::of(finish)
+    }
+
+    fn text(&self) -> String {
+        self.name.clone()
+    }
+}
+
 impl JobArgs for Plain {
+    type Result = Returned;
+
+    fn result(self, finish: Arguments<'_>) -> Returned {
+        Returned::of(finish)
+    }
+
     fn text(&self) -> String {
         self.text.clone()
     }
@@ -92,6 +135,12 @@ enum Choice {
 }
 
 impl JobArgs for Typed {
+    type Result = Self;
+
+    fn result(self, _finish: Arguments<'_>) -> Self {
+        self
+    }
+
     fn text(&self) -> String {
         self.text.clone()
     }

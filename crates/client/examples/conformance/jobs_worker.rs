@@ -4,23 +4,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tanda_client::jobs::{Job, JobError, JobMessage, JobRun, Middleware, NextRun, NextSend};
+use tanda_client::jobs::{
+    Continuation, Job, JobError, JobMessage, JobRun, JobWorker, Middleware, NextRun, NextSend,
+};
 use tanda_client::{HandlerError, PermanentError, Receipt, Shutdown, Worker};
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;
 
 use crate::arguments::Arguments;
 use crate::emit;
-use crate::failure::Failure;
+use crate::failure::{Failure, Reply, done};
 use crate::fila::throttle;
 use crate::handles::Handles;
 use crate::jobs::Client;
-use crate::jobs_args::{AnyDefinition, JobArgs};
+use crate::jobs_args::{AnyDefinition, JobArgs, with_definition};
 
 const GRACE: Duration = Duration::from_millis(100);
 
-/// Passes each `jobs.finish` command to its handler.
-type Runs = Handles<mpsc::UnboundedSender<Value>>;
+type Runs = Handles<Run>;
+
+struct Run {
+    job: JobRun,
+    client: Arc<Client>,
+    /// Passes the command `jobs.finish` to the handler.
+    finish: mpsc::UnboundedSender<Value>,
+}
 
 #[derive(Default)]
 pub(crate) struct Workers {
@@ -48,28 +56,17 @@ impl Workers {
         client: &Arc<Client>,
         command: Arguments<'_>,
     ) -> Result<(), Failure> {
-        let handler = Handler {
-            worker: command.get("worker").0.clone(),
-            client: Arc::clone(client),
-            runs: Arc::clone(&self.runs),
-        };
+        let handler = self.handler(client, command.get("worker"));
         let concurrency = command.number("concurrency").unwrap_or(1);
         let throttles = command.list("throttles").map(throttle);
         let throttles = throttles.collect::<Result<Vec<_>, _>>()?;
         let configure = move |_: &str, it| throttles.iter().cloned().fold(it, Worker::throttle);
-        let mut worker = client
-            .worker()
+        let mut worker = handler
+            .worker(&command.texts("names"))?
             .concurrency(concurrency)
             .configure(configure);
         if let Some(limit) = command.duration("timeout_ms") {
             worker = worker.timeout(limit);
-        }
-        for name in command.texts("names") {
-            let handler = handler.clone();
-            worker = match client.definition(name)? {
-                AnyDefinition::Plain(it) => worker.handle(it, move |job| handler.clone().run(job)),
-                AnyDefinition::Typed(it) => worker.handle(it, move |job| handler.clone().run(job)),
-            };
         }
         let shutdown = Shutdown::new();
         let run = worker.shutdown_timeout(GRACE).run_with(shutdown.clone());
@@ -88,10 +85,33 @@ impl Workers {
         Ok(())
     }
 
-    pub(crate) fn finish(&self, command: Arguments<'_>) -> Result<(), Failure> {
-        // The handler may have been cancelled.
-        drop(self.runs.get(command.get("run"))?.send(command.0.clone()));
-        Ok(())
+    pub(crate) async fn drain(
+        &self,
+        client: &Arc<Client>,
+        command: Arguments<'_>,
+    ) -> Result<(), Failure> {
+        let (fake, names) = client.fake()?;
+        let worker = self.handler(client, command.get("jobs")).worker(&names)?;
+        fake.drain(&worker).await.map(drop).map_err(Failure::other)
+    }
+
+    pub(crate) async fn on_run(&self, op: &str, command: Arguments<'_>) -> Reply {
+        let run = self.runs.get(command.get("run"))?;
+        match op {
+            "progress" => Ok(run.job.progress(command.get("value").0).map(done)?),
+            "part_results" => {
+                let mut all = Vec::new();
+                with_definition!(run.client.definition(command.text("name"))?, it => {
+                    let mut results = run.job.part_results(it);
+                    while let Some(result) = results.next().await {
+                        all.push(json!(result?));
+                    }
+                });
+                Ok(json!({ "results": all }))
+            }
+            // The handler may have been cancelled.
+            _ => Ok(done(run.finish.send(command.0.clone()))),
+        }
     }
 
     pub(crate) async fn stop(&self, command: Arguments<'_>) -> Result<(), Failure> {
@@ -104,6 +124,14 @@ impl Workers {
             if Arc::ptr_eq(&running.client, client) {
                 running.stop().await;
             }
+        }
+    }
+
+    fn handler(&self, client: &Arc<Client>, worker: Arguments<'_>) -> Handler {
+        Handler {
+            worker: worker.0.clone(),
+            client: Arc::clone(client),
+            runs: Arc::clone(&self.runs),
         }
     }
 }
@@ -120,12 +148,28 @@ impl Running {
 }
 
 impl Handler {
-    async fn run(self, job: Job<impl JobArgs>) -> Result<(), HandlerError> {
+    fn worker(&self, names: &[impl AsRef<str>]) -> Result<JobWorker, Failure> {
+        names.iter().try_fold(self.client.worker(), |worker, name| {
+            let handler = self.clone();
+            Ok(
+                with_definition!(self.client.definition(name.as_ref())?, it => {
+                    worker.handle_parent(it, move |job| handler.clone().run(job))
+                }),
+            )
+        })
+    }
+
+    async fn run<A: JobArgs>(self, job: Job<A>) -> Result<Continuation<A::Result>, HandlerError> {
         let (finish, mut finished) = mpsc::unbounded_channel();
+        let run = Run {
+            job: JobRun::clone(&job),
+            client: Arc::clone(&self.client),
+            finish,
+        };
         emit(&json!({
             "event": "run",
             "worker": self.worker,
-            "run": self.runs.add(finish),
+            "run": self.runs.add(run),
             "name": job.name(),
             "args": job.args.to_suite(),
             "tenant": job.tenant(),
@@ -141,16 +185,23 @@ impl Handler {
         }));
         let command = finished.recv().await.unwrap_or_default();
         let command = Arguments(&command);
-        if !command.get("child").0.is_null() {
-            let child = self.client.job(command.get("child"));
-            job.jobs()
-                .send(child.map_err(|it| it.0.to_string())?)
-                .await?;
+        let present = |name| Some(command.get(name)).filter(|it| !it.0.is_null());
+        let new_job = |it| self.client.job(it).map_err(|it| it.0.to_string());
+        if let Some(child) = present("child") {
+            job.jobs().send(new_job(child)?).await?;
         }
-        match command.optional_text("error") {
-            None => Ok(()),
-            Some(text) if command.flag("permanent") => Err(PermanentError::new(text).into()),
-            Some(text) => Err(text.into()),
+        if let Some(batch) = present("send_batch") {
+            let batch = self.client.batch(batch).map_err(|it| it.0.to_string())?;
+            job.jobs().send_batch(batch).await?;
+        }
+        match (command.optional_text("error"), present("continuation")) {
+            (Some(text), _) if command.flag("permanent") => Err(PermanentError::new(text).into()),
+            (Some(text), _) => Err(text.into()),
+            (None, Some(it)) => {
+                let parts: Result<Vec<_>, _> = it.list("parts").map(new_job).collect();
+                Ok(job.continue_with(parts?, new_job(it.get("then"))?))
+            }
+            (None, None) => Ok(Continuation::complete(job.args.result(command))),
         }
     }
 }

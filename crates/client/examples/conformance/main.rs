@@ -10,6 +10,7 @@ mod handles;
 mod job_batch;
 mod jobs;
 mod jobs_args;
+mod jobs_reports;
 mod jobs_worker;
 mod manage;
 mod schedule;

@@ -110,7 +110,7 @@ fn mismatch<A: DeserializeOwned>(payload: &[u8], error: &serde_json::Error) -> D
 }
 
 /// Returns the part of an error that quotes no value. `serde_json` has its kind only as text.
-fn cause(error: &serde_json::Error) -> String {
+pub(super) fn cause(error: &serde_json::Error) -> String {
     let text = error.to_string();
     let is_any = |kinds: &[&str]| kinds.iter().any(|it| text.starts_with(it));
     if is_any(&["missing field", "duplicate field", "data did not match"]) {

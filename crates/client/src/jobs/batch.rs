@@ -6,15 +6,15 @@ use std::sync::{Arc, OnceLock};
 use futures_util::future::join_all;
 
 use super::broker::{Broker, outlast_outage};
-use super::fake::Recorder;
 use super::job::current_tenant;
 use super::message::BATCH_HEADER;
 use super::middleware::prepare;
 use super::named_batch::BatchId;
+use super::recorder::Recorder;
 use super::settings::Settings;
 use super::{JobError, JobMessage, Jobs, NewJob, NextSend};
-use crate::Receipt;
-use crate::management::{CloseJobBatchOptions, FinalJob, JobBatchId, Management};
+use crate::management::{CloseJobBatchOptions, FinalJob, JobBatch, JobBatchId, Management};
+use crate::{PermanentError, Receipt};
 
 /// Jobs of one queue and tenant that the broker counts together, from
 /// [`Definition::batch`](super::Definition::batch).
@@ -145,14 +145,15 @@ impl EncodedBatch {
         let settings =
             outlast_outage(|| queue.create_if_missing(|| queue.current_settings())).await?;
         settings.check(&self.template)?;
+        if self.final_job.is_some() && !self.always {
+            settings.require_reports("a final job without `then_always`")?;
+        }
         self.messages.iter().try_for_each(|it| settings.check(it))?;
 
         let stored = options.note_sends(self.send_all(jobs).await?);
         if let Some((message, settings)) = self.take_final_job().zip(final_settings) {
-            let job = FinalJob::to(&message.queue).payload(&message.payload);
-            let job = if self.always { job.always() } else { job };
-            let headers = settings.headers(&message)?.into_iter();
-            options = options.then(headers.fold(job, |job, (name, value)| job.header(name, value)));
+            let job = final_job(&message, &settings)?;
+            options = options.then(if self.always { job.always() } else { job });
         }
         let id = &JobBatchId::new(&self.template.queue, &self.name).fairness_key(self.tenant());
         let options = &options;
@@ -163,19 +164,19 @@ impl EncodedBatch {
         let close = broker
             .hosts
             .change(|host| async move { host.close_job_batch(id, options.clone()).await });
-        close.await.map(drop)
+        require_not_cancelled(&close.await?)
     }
 
     pub(super) async fn record(mut self, jobs: &Jobs, recorder: &Recorder) -> Result<(), JobError> {
-        let receipts = self.send_all(jobs).await?.into_iter().map(|it| it.0);
+        let receipts = Vec::from_iter(self.send_all(jobs).await?.into_iter().map(|it| it.0));
         let final_job = self.take_final_job();
         let id = BatchId {
             queue: self.template.queue.clone(),
             tenant: self.tenant().to_owned(),
             name: self.name,
         };
-        recorder.record_batch(id, receipts, final_job.map(|it| (it, self.always)));
-        Ok(())
+        let final_job = final_job.map(|it| (it, self.always));
+        require_not_cancelled(&recorder.change(|it| it.close_batch(id, &receipts, final_job))?)
     }
 
     /// Returns each job's receipt and idempotency key. It waits for all, because a job in transit
@@ -219,10 +220,30 @@ impl EncodedBatch {
 }
 
 /// Creates the job's queue if it is missing, because the broker refuses to close the batch then.
-async fn final_settings(broker: &Broker, message: &JobMessage) -> Result<Arc<Settings>, JobError> {
+pub(super) async fn final_settings(
+    broker: &Broker,
+    message: &JobMessage,
+) -> Result<Arc<Settings>, JobError> {
     let queue = broker.queues.get(&message.queue, message.is_unique());
     let settings = queue.create_if_missing(|| queue.current_settings()).await?;
     settings.check(message).map(|()| settings)
+}
+
+pub(super) fn final_job(message: &JobMessage, settings: &Settings) -> Result<FinalJob, JobError> {
+    let job = FinalJob::to(&message.queue).payload(&message.payload);
+    let headers = settings.headers(message)?.into_iter();
+    Ok(headers.fold(job, |job, (name, value)| job.header(name, value)))
+}
+
+fn require_not_cancelled(batch: &JobBatch) -> Result<(), JobError> {
+    if batch.state != "cancelled" {
+        return Ok(());
+    }
+    Err(JobError::BatchCancelled(PermanentError::new(format_args!(
+        "the batch {:?} was cancelled, so its jobs were removed; use another name to send them \
+         again",
+        batch.name
+    ))))
 }
 
 fn require_same(what: &str, found: &str, wanted: &str) -> Result<(), JobError> {

@@ -11,6 +11,7 @@ use super::cached::Cached;
 use super::hosts::Hosts;
 use super::queues::Queues;
 use super::upgrade::{UpgradeDial, is_unavailable};
+use super::watches::Watches;
 use super::{JobError, JobMessage};
 use crate::policy::random;
 use crate::{
@@ -23,6 +24,7 @@ const RETRY_DELAY_MS_MAX: u64 = 1_000;
 pub(super) struct Broker {
     pub(super) hosts: Hosts,
     pub(super) queues: Queues,
+    pub(super) watches: Watches,
     fila: ClientBuilder,
     /// Whether Fila uses the HTTP port, instead of the builder's address.
     upgrades: bool,
@@ -39,13 +41,15 @@ struct Connection {
 
 impl Broker {
     pub(super) fn new(hosts: Hosts, fila: ClientBuilder, upgrades: bool) -> Self {
+        let is_closed = watch::Sender::new(false);
         Self {
             queues: Queues::new(hosts.clone()),
+            watches: Watches::new(hosts.clone(), is_closed.subscribe()),
             hosts,
             fila,
             upgrades,
             connection: Cached::default(),
-            is_closed: watch::Sender::new(false),
+            is_closed,
         }
     }
 

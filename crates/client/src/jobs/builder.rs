@@ -103,7 +103,7 @@ impl JobsBuilder {
     /// Considers this definition when the client creates its queue, besides the definitions that
     /// it sends or handles. Name each [unique](Definition::unique) definition that shares a queue
     /// with others, because the client adds these settings to no existing queue.
-    pub fn define<A>(mut self, definition: Definition<A>) -> Self {
+    pub fn define<A, R>(mut self, definition: Definition<A, R>) -> Self {
         let queue = definition.unique.map(|_| definition.spec.queue);
         self.unique_queues.extend(queue);
         self

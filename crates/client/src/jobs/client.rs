@@ -7,18 +7,18 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 
 use super::broker::Broker;
-use super::fake::Recorder;
 use super::list::{self, List};
 use super::many::{self, SendManyError};
 use super::middleware::{Chain, NextSend, prepare};
 use super::named_batch::BatchId;
-use super::polling::until_final;
+use super::recorder::Recorder;
 use super::schedule::JobSchedule;
 use super::schedule_list::ScheduleList;
-use super::tracking::random_key;
+use super::watch::Watch;
 use super::{
-    Batch, Definition, JobError, JobHandle, JobMessage, JobState, JobWorker, JobsBuilder,
-    ListedJob, NamedBatch, NewJob, QueueLimits, ScheduleEntry, Tracked,
+    Batch, Definition, JobError, JobHandle, JobMessage, JobReport, JobState, JobStream, JobWorker,
+    JobsBuilder, ListedJob, NamedBatch, NewJob, QueueLimits, ScheduleEntry, Tracked, lookup,
+    report,
 };
 use crate::Receipt;
 use crate::log::Log;
@@ -134,15 +134,12 @@ impl Jobs {
         next.send(message).await
     }
 
-    /// Sends a job and returns its handle. A job without an idempotency key gets a random one.
+    /// Sends a job with [`NewJob::track`], and returns its handle.
     ///
     /// # Errors
     /// Those of [`send`](Self::send).
-    pub async fn send_tracked(&self, mut job: NewJob) -> Result<Tracked, JobError> {
-        if job.idempotency_key.is_none() {
-            job.idempotency_key = Some(random_key()?);
-        }
-        let message = job.message()?;
+    pub async fn send_tracked(&self, job: NewJob) -> Result<Tracked, JobError> {
+        let message = job.track().message()?;
         // A middleware may change the tenant, or return without sending.
         let unsent = JobHandle::of(&message);
         let sent = OnceLock::new();
@@ -160,7 +157,8 @@ impl Jobs {
     ///
     /// # Errors
     /// Those of [`send`](Self::send). Also fails if the jobs have different tenants after the
-    /// middleware. If a send fails, the call does not close the batch.
+    /// middleware, or with [`JobError::BatchCancelled`]. If a send fails, the call does not close
+    /// the batch.
     pub async fn send_batch(&self, batch: Batch) -> Result<(), JobError> {
         let mut batch = batch.encode()?;
         Box::pin(batch.prepare_final_job(self)).await?;
@@ -171,7 +169,12 @@ impl Jobs {
     }
 
     /// Returns the batch `name` in the definition's queue, without I/O. `tenant` is `""` for none.
-    pub fn batch<A>(&self, definition: Definition<A>, name: &str, tenant: &str) -> NamedBatch {
+    pub fn batch<A, R>(
+        &self,
+        definition: Definition<A, R>,
+        name: &str,
+        tenant: &str,
+    ) -> NamedBatch {
         NamedBatch {
             jobs: self.clone(),
             is_unique: definition.unique.is_some(),
@@ -226,31 +229,78 @@ impl Jobs {
         }
     }
 
-    /// Returns the state of a tracked job. The queue remembers it for its `dedup-window`.
+    /// Returns the report of a tracked job. The queue keeps it for its `result-retention`.
     ///
     /// # Errors
-    /// Fails without the grant to consume from the queue and its dead-letter queue.
+    /// Fails without the grant `produce`, `consume` or `track` on the queue. The result and the
+    /// error need one of the last two.
+    pub async fn inspect(&self, handle: &JobHandle) -> Result<JobReport, JobError> {
+        let report = match &self.0.backend {
+            Backend::Broker(broker) => Box::pin(lookup::read(broker, handle)).await?,
+            Backend::Fake(recorder) => recorder.read(|it| it.report(handle)),
+        };
+        Ok(JobReport::of(&report))
+    }
+
+    /// Returns the state in a tracked job's report.
+    ///
+    /// # Errors
+    /// Those of [`inspect`](Self::inspect).
     pub async fn status(&self, handle: &JobHandle) -> Result<JobState, JobError> {
-        match &self.0.backend {
-            Backend::Broker(broker) => handle.state(broker).await,
-            Backend::Fake(recorder) => Ok(recorder.state(handle)),
-        }
+        Ok(self.inspect(handle).await?.state)
+    }
+
+    /// Returns the present report of a tracked job, and then its changes, up to a final state. A
+    /// slow reader skips to the latest report.
+    ///
+    /// The stream continues through an outage, and ends after a lasting error of
+    /// [`inspect`](Self::inspect). One connection serves all watches of a client.
+    pub fn watch(&self, handle: &JobHandle) -> JobStream<JobReport> {
+        Watch::new(self, handle).into_stream()
     }
 
     /// Returns the final state of a tracked job, which may be [`JobState::Unknown`]. The call
-    /// polls, also through an outage.
+    /// [watches](Self::watch) the job, also through an outage.
     ///
     /// # Errors
     /// [`JobError::WaitTimeout`] after `timeout`, and the lasting errors of
-    /// [`status`](Self::status).
+    /// [`inspect`](Self::inspect).
     pub async fn wait(&self, handle: &JobHandle, timeout: Duration) -> Result<JobState, JobError> {
-        Box::pin(until_final(timeout, || self.status(handle))).await
+        let report = Box::pin(Watch::new(self, handle).until_final(timeout)).await?;
+        Ok(JobState::of(&report.state))
     }
 
-    /// Removes a tracked job, and returns `false` if it has already ended.
+    /// Waits for a tracked job, and returns its result as the definition's type.
     ///
     /// # Errors
-    /// `message_leased` if the job is running.
+    /// [`JobError::Failed`], [`JobError::Cancelled`], [`JobError::NoResult`], and those of
+    /// [`wait`](Self::wait).
+    pub async fn result<A, R: DeserializeOwned>(
+        &self,
+        handle: &JobHandle,
+        _definition: Definition<A, R>,
+        timeout: Duration,
+    ) -> Result<R, JobError> {
+        self.result_as(handle, timeout).await
+    }
+
+    /// Like [`result`](Self::result), without a definition.
+    ///
+    /// # Errors
+    /// Those of [`result`](Self::result).
+    pub async fn result_as<R: DeserializeOwned>(
+        &self,
+        handle: &JobHandle,
+        timeout: Duration,
+    ) -> Result<R, JobError> {
+        let report = Box::pin(Watch::new(self, handle).until_final(timeout)).await?;
+        report::result(&report)
+    }
+
+    /// Removes a tracked job with its continuation, and returns `false` if it has already ended.
+    ///
+    /// # Errors
+    /// `message_leased` if the job is running. Needs the grant `consume` or `track`.
     pub async fn cancel(&self, handle: &JobHandle) -> Result<bool, JobError> {
         self.cancel_with(handle, CancelOptions::default()).await
     }
@@ -275,31 +325,34 @@ impl Jobs {
         handle: &JobHandle,
         options: CancelOptions,
     ) -> Result<bool, JobError> {
-        handle.cancel(self.broker()?, options).await
+        match &self.0.backend {
+            Backend::Broker(broker) => Box::pin(lookup::cancel(broker, handle, options)).await,
+            Backend::Fake(recorder) => recorder.change(|it| it.cancel(handle, options)),
+        }
     }
 
     /// Lists up to `limit` of a definition's waiting jobs, oldest first.
     ///
     /// # Errors
     /// Fails without the grant to consume from the queue.
-    pub async fn waiting<A: DeserializeOwned>(
+    pub async fn waiting<A: DeserializeOwned, R>(
         &self,
-        definition: Definition<A>,
+        definition: Definition<A, R>,
         limit: usize,
     ) -> Result<Vec<ListedJob<A>>, JobError> {
-        list::read(self.broker()?, &definition.spec, List::Waiting, limit).await
+        list::read(&self.0.backend, &definition.spec, List::Waiting, limit).await
     }
 
     /// Lists up to `limit` of a definition's jobs in the dead-letter queue, oldest first.
     ///
     /// # Errors
     /// Fails without a dead-letter queue, or without the grant to consume from it.
-    pub async fn failed<A: DeserializeOwned>(
+    pub async fn failed<A: DeserializeOwned, R>(
         &self,
-        definition: Definition<A>,
+        definition: Definition<A, R>,
         limit: usize,
     ) -> Result<Vec<ListedJob<A>>, JobError> {
-        list::read(self.broker()?, &definition.spec, List::Failed, limit).await
+        list::read(&self.0.backend, &definition.spec, List::Failed, limit).await
     }
 
     /// Returns a worker without handlers.
@@ -307,7 +360,8 @@ impl Jobs {
         JobWorker::new(self.clone())
     }
 
-    /// Closes the Fila connection of all clones, as [`Client::close`](crate::Client::close) does.
+    /// Closes the connections of all clones, as [`Client::close`](crate::Client::close) does.
+    /// Watches end with [`JobError::Closed`].
     pub async fn close(&self) {
         if let Backend::Broker(broker) = &self.0.backend {
             broker.close().await;

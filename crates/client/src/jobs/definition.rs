@@ -2,16 +2,20 @@
 
 use std::fmt;
 use std::iter::once;
+use std::marker::PhantomData;
 use std::time::Duration;
 
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::arguments::{self, Verify};
-use super::{Batch, NewJob};
+use super::message::scoped;
+use super::{Batch, JobHandle, NewJob};
 
-/// The name, queue and retries of a job whose arguments are an `A`. Declare it as a `const` that
-/// the senders and workers share. For a name from the configuration, use [`String::leak`].
+/// The name, queue and retries of a job whose arguments are an `A`, and whose
+/// [result](Self::returns) is an `R`. Declare it as a `const` that the senders and workers share.
+/// For a name from the configuration, use [`String::leak`].
 ///
 /// `A` must serialize as a JSON object, so a job without arguments has a type such as
 /// `struct Cleanup {}`. The compiler checks the arguments:
@@ -31,10 +35,22 @@ use super::{Batch, NewJob};
 /// let job = RESIZE.job(&Crop { width: 200 });
 /// ```
 #[must_use]
-pub struct Definition<A> {
+pub struct Definition<A, R = ()> {
     pub(super) spec: Spec,
     pub(super) unique: Option<fn(&A) -> String>,
     verify: Option<Verify<A>>,
+    result: PhantomData<fn() -> R>,
+}
+
+/// The arguments of the job that [follows a dead letter](Definition::on_dead_letter).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedJob {
+    /// The name of the job that has failed.
+    pub name: String,
+    /// Its arguments; null if they are no JSON, or too large.
+    pub args: Value,
+    /// Why it has failed.
+    pub error: String,
 }
 
 /// The part of a definition that does not depend on the type of its arguments.
@@ -48,6 +64,8 @@ pub(super) struct Spec {
     /// The initial delay and the maximum.
     pub(super) backoff: Option<(Duration, Duration)>,
     pub(super) timeout: Option<Duration>,
+    /// The name of the job that follows a dead letter.
+    pub(super) on_dead_letter: Option<&'static str>,
 }
 
 impl<A> Definition<A> {
@@ -61,17 +79,71 @@ impl<A> Definition<A> {
             attempts: None,
             backoff: None,
             timeout: None,
+            on_dead_letter: None,
         };
         Self {
             spec,
             unique: None,
             verify: None,
+            result: PhantomData,
         }
     }
 
+    /// Sets the type that the handler returns. The broker stores the result of a tracked job, if
+    /// it has at most 64 KiB of JSON.
+    ///
+    /// ```
+    /// # use tanda_client::jobs::Definition;
+    /// # struct Page {}
+    /// const SUMMARIZE: Definition<Page, String> = Definition::new("summarize").returns();
+    /// ```
+    pub const fn returns<R>(self) -> Definition<A, R> {
+        Definition {
+            spec: self.spec,
+            unique: self.unique,
+            verify: self.verify,
+            result: PhantomData,
+        }
+    }
+}
+
+impl<A, R> Definition<A, R> {
     /// Sets the queue.
+    ///
+    /// # Panics
+    /// Panics after [`on_dead_letter`](Self::on_dead_letter).
     pub const fn queue(mut self, queue: &'static str) -> Self {
+        assert!(
+            self.spec.on_dead_letter.is_none(),
+            "the definition already has on_dead_letter; call queue before it"
+        );
         self.spec.queue = queue;
+        self
+    }
+
+    /// Lets the broker send `job` with the same tenant whenever this job is dead-lettered or
+    /// dropped, except by an overflow. The dead letter stays.
+    ///
+    /// # Panics
+    /// Panics if `job` is in another queue, or has `on_dead_letter` itself. For a `const`, that is
+    /// a compile error:
+    ///
+    /// ```compile_fail,E0080
+    /// # use tanda_client::jobs::{Definition, FailedJob};
+    /// # struct Upload {}
+    /// const NOTIFY: Definition<FailedJob> = Definition::new("notify").queue("emails");
+    /// const SPLIT: Definition<Upload> = Definition::new("split").on_dead_letter(NOTIFY);
+    /// ```
+    pub const fn on_dead_letter<S>(mut self, job: Definition<FailedJob, S>) -> Self {
+        assert!(
+            is_same(self.spec.queue.as_bytes(), job.spec.queue.as_bytes()),
+            "the job of on_dead_letter is in another queue; call queue on both definitions first"
+        );
+        assert!(
+            job.spec.on_dead_letter.is_none(),
+            "the job of on_dead_letter has on_dead_letter itself; remove that"
+        );
+        self.spec.on_dead_letter = Some(job.spec.name);
         self
     }
 
@@ -140,6 +212,17 @@ impl<A> Definition<A> {
         NewJob::new(self.spec, payload, unique_key)
     }
 
+    /// Returns the handle of the tracked job with this idempotency key, without I/O. `tenant` is
+    /// `""` for none.
+    #[must_use]
+    pub fn handle_of(self, idempotency_key: &str, tenant: &str) -> JobHandle {
+        JobHandle {
+            queue: self.spec.queue.to_owned(),
+            tenant: tenant.to_owned(),
+            idempotency_key: scoped(self.spec.name, tenant, idempotency_key),
+        }
+    }
+
     /// Creates an empty batch in this definition's queue.
     pub fn batch(self, name: impl Into<String>) -> Batch {
         Batch::new(self.spec.queue, self.unique.is_some(), name.into())
@@ -152,16 +235,26 @@ impl Spec {
     }
 }
 
-// A derive would require these traits of `A`.
-impl<A> Clone for Definition<A> {
+/// A `const fn` cannot call `==` on slices.
+const fn is_same(mut left: &[u8], mut right: &[u8]) -> bool {
+    while let ([a, left_rest @ ..], [b, right_rest @ ..]) = (left, right)
+        && *a == *b
+    {
+        (left, right) = (left_rest, right_rest);
+    }
+    left.is_empty() && right.is_empty()
+}
+
+// A derive would require these traits of `A` and `R`.
+impl<A, R> Clone for Definition<A, R> {
     fn clone(&self) -> Self {
         *self
     }
 }
 
-impl<A> Copy for Definition<A> {}
+impl<A, R> Copy for Definition<A, R> {}
 
-impl<A> fmt::Debug for Definition<A> {
+impl<A, R> fmt::Debug for Definition<A, R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.spec.fmt(f)
     }

@@ -5,16 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::arguments::{DecodeError, decode};
 use super::client::Backend;
+use super::continuation::is_continued;
 use super::definition::Spec;
 use super::job::CURRENT;
-use super::message::NAME_HEADER;
+use super::message::{CONTINUED_HEADER, NAME_HEADER};
 use super::running_keys::RunningKeys;
 use super::settings::Settings;
-use super::{Definition, Job, JobRun, Jobs, NextRun};
+use super::{Continuation, Definition, Job, JobRun, Jobs, NextRun};
 use crate::message::whole_ms;
 use crate::policy::{exponential_ms, random};
 use crate::worker::Retry;
@@ -36,18 +38,29 @@ pub(super) struct Handler {
 }
 
 impl Handler {
-    pub(super) fn new<A, F>(
-        definition: Definition<A>,
+    pub(super) fn new<A, R, F>(
+        definition: Definition<A, R>,
         handler: impl Fn(Job<A>) -> F + Send + Sync + 'static,
     ) -> Self
     where
         A: DeserializeOwned,
-        F: Future<Output = Result<(), HandlerError>> + Send + 'static,
+        R: Serialize + DeserializeOwned,
+        F: Future<Output = Result<Continuation<R>, HandlerError>> + Send + 'static,
     {
         let former = definition.spec.former_arguments;
         let call = move |run: JobRun| -> Result<Running, PermanentError> {
             match decode(run.delivery.payload(), former) {
-                Ok(args) => Ok(Box::pin(handler(Job { args, run }))),
+                Ok(args) => {
+                    let parent = run.clone();
+                    let running = handler(Job { args, run });
+                    Ok(Box::pin(async move {
+                        let parts = running.await?.into_parts(&parent);
+                        match parts {
+                            Some(parts) => Box::pin(parts.store(&parent)).await,
+                            None => Ok(()),
+                        }
+                    }))
+                }
                 Err(DecodeError::Unknown(path)) => Ok(Box::pin(postpone_argument(run, path))),
                 Err(DecodeError::Invalid(problem)) => Err(PermanentError::new(format!(
                     "cannot decode the job {:?}: {problem}",
@@ -79,6 +92,11 @@ impl Dispatcher {
         let Some(handler) = self.handler(&delivery) else {
             return Box::pin(self.postpone_unknown(&delivery)).await;
         };
+        if delivery.header(CONTINUED_HEADER).is_some()
+            && Box::pin(is_continued(&self.jobs, &delivery)).await?
+        {
+            return Ok(());
+        }
         let Spec { name, attempts, .. } = handler.spec;
         let attempt = delivery.attempt();
         if let Some(attempts) = attempts.filter(|it| attempt > *it) {

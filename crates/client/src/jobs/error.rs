@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::queues::source_of;
 use crate::management::ManagementError;
-use crate::{ConnectError, RequestError, WorkerError};
+use crate::{ConnectError, PermanentError, RequestError, WorkerError};
 
 /// Why a call of [`Jobs`](super::Jobs) or a [`JobWorker`](super::JobWorker) failed.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -36,9 +36,23 @@ pub enum JobError {
     /// A worker has stopped.
     #[error(transparent)]
     Worker(#[from] WorkerError),
-    /// The time of [`Jobs::wait`](super::Jobs::wait) has passed. The job continues.
+    /// The time of [`Jobs::wait`](super::Jobs::wait) or [`Jobs::result`](super::Jobs::result) has
+    /// passed. The job continues.
     #[error("{0}")]
     WaitTimeout(String),
+    /// The job has failed with this error, so it has no result.
+    #[error("the job has failed: {0}")]
+    Failed(String),
+    /// The job was cancelled, so it has no result.
+    #[error("the job was cancelled")]
+    Cancelled,
+    /// The job is unknown, or its result was not stored or does not fit the type.
+    #[error("{0}")]
+    NoResult(String),
+    /// A cancellation has blocked the batch's name, so the broker has removed its jobs. A handler
+    /// that returns this error is not retried.
+    #[error("{0}")]
+    BatchCancelled(#[source] PermanentError),
     /// A middleware has refused a send.
     #[error(transparent)]
     Middleware(Arc<dyn Error + Send + Sync>),
@@ -57,6 +71,10 @@ impl JobError {
             Self::Invalid(_)
             | Self::QueueMissing(_)
             | Self::Closed
+            | Self::Failed(_)
+            | Self::Cancelled
+            | Self::NoResult(_)
+            | Self::BatchCancelled(_)
             | Self::Worker(_)
             | Self::Middleware(_) => false,
         }

@@ -1,28 +1,28 @@
 //! Records and runs jobs without a broker.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use serde::de::DeserializeOwned;
 
 use super::client::Backend;
 use super::dispatch::Dispatcher;
-use super::fake_batch::FakeBatch;
+use super::fake_queues::FakeQueues;
 use super::middleware::Chain;
-use super::named_batch::BatchId;
-use super::{Definition, JobHandle, JobMessage, JobState, JobWorker, Jobs};
+use super::recorder::Recorder;
+use super::{Definition, JobMessage, JobWorker, Jobs};
 use crate::log::Log;
-use crate::management::JobBatch;
-use crate::{HandlerError, MessageId, Receipt, TestJob};
+use crate::worker::describe;
+use crate::{CancelCause, Delivery, HandlerError, MessageId, TestJob};
 
 /// The most jobs that one `drain` runs, besides those that were waiting at the call.
 const FURTHER_RUNS_MAX: usize = 10_000;
 
 /// Replaces the broker in tests, from [`JobsBuilder::fake`](super::JobsBuilder::fake).
 ///
-/// The fake records each send after its middleware and encoding. It simulates no time, fairness,
-/// retries or duplicates. Its schedules send nothing, and lists and cancellations of single jobs
-/// fail. A tracked job has failed if its handler has returned any error.
+/// The fake records each send after its middleware and encoding, and drops duplicates. It keeps
+/// reports, batches and continuations as the broker does, but simulates no time, fairness or
+/// retries: a job has failed if its handler has returned any error. Its schedules send nothing.
 ///
 /// ```
 /// # use tanda_client::jobs::{Definition, Jobs};
@@ -45,25 +45,6 @@ pub struct Fake {
     recorder: Arc<Recorder>,
 }
 
-#[derive(Debug, Default)]
-pub(super) struct Recorder {
-    recorded: Mutex<Recorded>,
-    schedules: Mutex<BTreeMap<String, JobMessage>>,
-}
-
-#[derive(Debug, Default)]
-struct Recorded {
-    messages: Vec<JobMessage>,
-    /// The number of messages that have run.
-    drained: usize,
-    /// The state of each message.
-    states: Vec<JobState>,
-    /// The failed jobs, as a handler of `NAME.dlq` gets them.
-    dead_letters: Vec<JobMessage>,
-    /// The last of a name is its newest.
-    batches: Vec<FakeBatch>,
-}
-
 impl Fake {
     pub(super) fn new(middleware: Chain, log: Log) -> Self {
         let recorder = Arc::new(Recorder::default());
@@ -80,7 +61,8 @@ impl Fake {
     /// Returns all sent messages in order, including those that have run.
     #[must_use]
     pub fn messages(&self) -> Vec<JobMessage> {
-        self.recorder.lock().messages.clone()
+        let messages = |it: &FakeQueues| it.jobs.iter().map(|job| job.message.clone()).collect();
+        self.recorder.read(messages)
     }
 
     /// Returns the job of each schedule, by the schedule's name.
@@ -93,9 +75,9 @@ impl Fake {
     ///
     /// # Errors
     /// Fails if a worker could not decode them.
-    pub fn sent<A: DeserializeOwned>(
+    pub fn sent<A: DeserializeOwned, R>(
         &self,
-        definition: Definition<A>,
+        definition: Definition<A, R>,
     ) -> serde_json::Result<Vec<A>> {
         let spec = definition.spec;
         let messages = self.messages().into_iter();
@@ -109,7 +91,7 @@ impl Fake {
     /// # Errors
     /// Stops at the first job that has no handler, or whose handler fails or panics. A handler's
     /// error is returned unchanged. The next call runs that job's handler on `NAME.dlq`, if the
-    /// worker has one, and continues after the job.
+    /// worker has one, and continues with the other jobs, including that of `on_dead_letter`.
     ///
     /// Also fails once it has run 10,000 jobs that were sent during the call, and more are waiting.
     /// The fake ignores delays, so a job that sends itself again would never let it return.
@@ -120,179 +102,65 @@ impl Fake {
             let dispatcher = dispatchers.get(&*it.queue);
             dispatcher.is_some_and(|found| found.handlers.contains_key(it.name()))
         };
-        while let Some(letter) = self.recorder.take_dead_letter(has_handler) {
-            Box::pin(run(dispatchers.get(&*letter.queue), &letter)).await?;
+        while let Some((id, letter)) = self.recorder.change(|it| it.take_dead_letter(has_handler)) {
+            Box::pin(self.run(dispatchers.get(&*letter.queue), id, &letter)).await?;
             runs += 1;
         }
-        let runs_max = runs + self.recorder.waiting() + FURTHER_RUNS_MAX;
-        while let Some((index, message)) = self.recorder.next() {
-            let name = message.name();
-            self.recorder.set_state(index, JobState::Running);
-            let result = Box::pin(run(dispatchers.get(&*message.queue), &message)).await;
-            let state = match &result {
-                Ok(()) => JobState::Completed,
-                Err(error) => {
-                    self.recorder.add_dead_letter(message.clone(), error);
-                    JobState::Failed
-                }
-            };
-            self.recorder.set_state(index, state);
-            result?;
+        let waiting = || self.recorder.read(FakeQueues::undrained);
+        let runs_max = runs + waiting() + FURTHER_RUNS_MAX;
+        while let Some((id, message)) = self.recorder.change(FakeQueues::start_next) {
+            let result = Box::pin(self.run(dispatchers.get(&*message.queue), id, &message)).await;
+            result.inspect_err(|error| self.recorder.change(|it| it.fail(id, describe(error))))?;
             runs += 1;
-            if runs == runs_max && self.recorder.waiting() > 0 {
+            if runs == runs_max && waiting() > 0 {
                 return Err(format!(
                     "jobs keep creating jobs: drain has run {FURTHER_RUNS_MAX} new ones, and the \
-                     last was {name:?}; the fake ignores delays, so let the handler stop sending"
+                     last was {:?}; the fake ignores delays, so let the handler stop sending",
+                    message.name()
                 )
                 .into());
             }
         }
         Ok(runs)
     }
-}
 
-async fn run(dispatcher: Option<&Dispatcher>, message: &JobMessage) -> Result<(), HandlerError> {
-    let (name, queue) = (message.name(), &message.queue);
-    let Some(dispatcher) = dispatcher.filter(|it| it.handlers.contains_key(name)) else {
-        let problem = format!("the job {name:?} in the queue {queue:?} has no handler");
-        return Err(format!("{problem}; add one to the worker").into());
-    };
-    let result = &Mutex::new(None);
-    let handler = |delivery| async move {
-        let ended = dispatcher.run(delivery).await;
-        *result.lock().unwrap_or_else(PoisonError::into_inner) = Some(ended);
-        Ok::<_, HandlerError>(())
-    };
-    let job = TestJob::new(message.to_message(message.headers.clone()));
-    job.run(handler).await;
-    let result = result.lock().unwrap_or_else(PoisonError::into_inner).take();
-    result.unwrap_or_else(|| Err(format!("the job {name:?} panicked").into()))
-}
-
-impl Recorder {
-    pub(super) fn record(&self, message: JobMessage) -> Receipt {
-        let mut recorded = self.lock();
-        recorded.messages.push(message);
-        recorded.states.push(JobState::Waiting);
-        Receipt {
-            id: MessageId::from_bytes((recorded.messages.len() as u128).to_be_bytes()),
-            duplicate: false,
-        }
-    }
-
-    /// `final_job` has the message, and whether it runs after failures too.
-    pub(super) fn record_batch(
+    async fn run(
         &self,
-        id: BatchId,
-        receipts: impl Iterator<Item = Receipt>,
-        final_job: Option<(JobMessage, bool)>,
-    ) {
-        let takes_jobs = |it: JobBatch| it.pending > 0 || it.state == "cancelled";
-        let is_known = self.batch_counts(&id).is_some_and(takes_jobs);
-        let recorded = &mut *self.lock();
-        let known = recorded.batches.iter().rposition(|it| it.id == id);
-        let mut batch = match known.filter(|_| is_known) {
-            Some(index) => recorded.batches.remove(index),
-            None => FakeBatch {
-                id,
-                ..FakeBatch::default()
-            },
+        dispatcher: Option<&Dispatcher>,
+        id: MessageId,
+        message: &JobMessage,
+    ) -> Result<(), HandlerError> {
+        let (name, queue) = (message.name(), &message.queue);
+        let Some(dispatcher) = dispatcher.filter(|it| it.handlers.contains_key(name)) else {
+            let problem = format!("the job {name:?} in the queue {queue:?} has no handler");
+            return Err(format!("{problem}; add one to the worker").into());
         };
-        let number = |it: Receipt| usize::try_from(u128::from_be_bytes(*it.id.as_bytes())).ok();
-        (batch.jobs).extend(receipts.filter_map(|it| number(it)?.checked_sub(1)));
-        if batch.is_cancelled {
-            batch.cancel(&mut recorded.states);
-        } else if let Some((message, always)) = final_job.filter(|_| batch.final_job.is_none()) {
-            (batch.final_job, batch.always) = (Some(recorded.messages.len()), always);
-            recorded.messages.push(message);
-            recorded.states.push(JobState::Waiting);
-        }
-        recorded.batches.push(batch);
-    }
-
-    pub(super) fn batch_counts(&self, id: &BatchId) -> Option<JobBatch> {
-        let recorded = self.lock();
-        let batch = recorded.batches.iter().rfind(|it| it.id == *id)?;
-        Some(batch.counts(&recorded.states))
-    }
-
-    pub(super) fn cancel_batch(&self, id: &BatchId) -> bool {
-        if self.batch_counts(id).is_none() {
-            self.record_batch(id.clone(), std::iter::empty(), None);
-        }
-        let recorded = &mut *self.lock();
-        let batch = recorded.batches.iter_mut().rfind(|it| it.id == *id);
-        batch.is_some_and(|it| it.cancel(&mut recorded.states))
-    }
-
-    /// The fake drops no duplicates, so this is the state of the latest job with the handle.
-    pub(super) fn state(&self, handle: &JobHandle) -> JobState {
-        let recorded = self.lock();
-        let mut jobs = recorded.messages.iter().zip(&recorded.states);
-        let found = jobs.rfind(|(message, _)| JobHandle::of(message) == *handle);
-        found.map_or(JobState::Unknown, |(_, state)| *state)
-    }
-
-    pub(super) fn schedules(&self) -> MutexGuard<'_, BTreeMap<String, JobMessage>> {
-        self.schedules
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn add_dead_letter(&self, mut letter: JobMessage, error: &HandlerError) {
-        let causes = [
-            ("x-dead-letter-reason", "rejected".to_owned()),
-            ("x-dead-letter-source", letter.queue.clone()),
-            ("x-dead-letter-error", error.to_string()),
-        ];
-        let headers = causes.map(|(name, value)| (name.to_owned(), value));
-        letter.headers.extend(headers);
-        letter.queue.push_str(".dlq");
-        self.lock().dead_letters.push(letter);
-    }
-
-    fn take_dead_letter(&self, is_wanted: impl Fn(&JobMessage) -> bool) -> Option<JobMessage> {
-        let mut recorded = self.lock();
-        recorded
-            .dead_letters
-            .extract_if(.., |it| is_wanted(it))
-            .next()
-    }
-
-    fn set_state(&self, index: usize, state: JobState) {
-        // The job's batch may have been cancelled during its run.
-        if let Some(it @ (JobState::Waiting | JobState::Running)) =
-            self.lock().states.get_mut(index)
-        {
-            *it = state;
-        }
-    }
-
-    fn waiting(&self) -> usize {
-        let recorded = self.lock();
-        recorded.messages.len() - recorded.drained
-    }
-
-    fn next(&self) -> Option<(usize, JobMessage)> {
-        let mut recorded = self.lock();
-        loop {
-            let index = recorded.drained;
-            let mut message = recorded.messages.get(index)?.clone();
-            recorded.drained += 1;
-            let mut batches = recorded.batches.iter();
-            if let Some(batch) = batches.rfind(|it| it.final_job == Some(index)) {
-                match batch.final_headers(&recorded.states) {
-                    Some(headers) => message.headers.extend(headers),
-                    None => continue,
-                }
+        let result = &Mutex::new(None);
+        let handler = |delivery: Arc<Delivery>| async move {
+            let ended = tokio::select! {
+                biased;
+                ended = dispatcher.run(Arc::clone(&delivery)) => ended,
+                () = self.until_cancelled(&delivery) => Ok(()),
+            };
+            if ended.is_ok() {
+                self.recorder
+                    .change(|it| it.complete(id, delivery.result.get().cloned()));
             }
-            if recorded.states.get(index) == Some(&JobState::Waiting) {
-                return Some((index, message));
-            }
-        }
+            *result.lock().unwrap_or_else(PoisonError::into_inner) = Some(ended);
+            Ok::<_, HandlerError>(())
+        };
+        let mut job = TestJob::new(message.to_message(message.headers.clone()));
+        job.message_id = *id.as_bytes();
+        job.run(handler).await;
+        let result = result.lock().unwrap_or_else(PoisonError::into_inner).take();
+        result.unwrap_or_else(|| Err(format!("the job {name:?} panicked").into()))
     }
 
-    fn lock(&self) -> MutexGuard<'_, Recorded> {
-        self.recorded.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Sets the cause, which the handler may read while it is dropped.
+    async fn until_cancelled(&self, delivery: &Delivery) {
+        let mut changes = self.recorder.subscribe();
+        let is_cancelled = |(): &()| self.recorder.read(|it| it.is_cancelled(delivery.id()));
+        drop(changes.wait_for(is_cancelled).await);
+        delivery.cancel(CancelCause::LeaseLost);
     }
 }

@@ -2,13 +2,15 @@
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use tanda_api::report::JobState;
 use tanda_http::percent_encode;
 
+use super::JobError;
 use super::broker::Broker;
+use super::client::Backend;
 use super::definition::Spec;
+use super::lookup::{if_found, state_of_present};
 use super::message::NAME_HEADER;
-use super::tracking::if_found;
-use super::{JobError, JobState};
 use crate::management::StoredMessage;
 
 /// These limits keep a page below the size limit of a response.
@@ -50,11 +52,15 @@ struct Item {
 }
 
 pub(super) async fn read<A: DeserializeOwned>(
-    broker: &Broker,
+    backend: &Backend,
     spec: &Spec,
     list: List,
     limit: usize,
 ) -> Result<Vec<ListedJob<A>>, JobError> {
+    let broker = match backend {
+        Backend::Broker(broker) => broker,
+        Backend::Fake(recorder) => return Ok(recorder.read(|it| it.list(spec, list, limit))),
+    };
     let items = if_found(Box::pin(items(broker, spec, list, limit)).await)?;
     let jobs = items
         .into_iter()
@@ -80,7 +86,7 @@ async fn items(
         List::Failed => dead_letter_queue(broker, spec.queue).await?,
     };
     let is_listed = |it: &Item| {
-        list == List::Failed || JobState::of_present(&it.message.state) == JobState::Waiting
+        list == List::Failed || state_of_present(&it.message.state) == JobState::Waiting
     };
     let mut items = Vec::new();
     // A message must match all header filters of a request, so each name needs its own.

@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use super::{JobError, Jobs, NewJob};
 use crate::Receipt;
 
-const WINDOW_JOBS: usize = 256;
+pub(super) const WINDOW_JOBS: usize = 256;
 
 /// Why [`Jobs::send_many`] failed, and which jobs it has stored.
 #[derive(Debug, Clone, thiserror::Error)]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::JobHandle;
 use crate::Message;
 pub(super) use crate::message::JOB_NAME_HEADER as NAME_HEADER;
 
@@ -13,6 +14,9 @@ pub(super) const TTL_HEADER: &str = "tanda-ttl-ms";
 pub(super) const COST_HEADER: &str = "tanda-cost";
 pub(super) const BATCH_HEADER: &str = "tanda-batch";
 pub(super) const UNIQUE_HEADER: &str = "tanda-unique";
+pub(super) const TRACK_HEADER: &str = "tanda-track";
+pub(super) const ON_DEAD_LETTER_HEADER: &str = "tanda-on-dead-letter";
+pub(super) const CONTINUED_HEADER: &str = "tanda-continued";
 
 /// An encoded job, as middleware sees it and an outbox stores it.
 ///
@@ -43,12 +47,22 @@ impl JobMessage {
         self.headers.get(NAME_HEADER).map_or("", String::as_str)
     }
 
+    /// The handle of a [tracked](super::NewJob::track) job.
+    #[must_use]
+    pub fn handle(&self) -> Option<JobHandle> {
+        self.is_tracked().then(|| JobHandle::of(self))
+    }
+
+    pub(super) fn is_tracked(&self) -> bool {
+        self.headers.contains_key(TRACK_HEADER)
+    }
+
     pub(super) fn is_unique(&self) -> bool {
         self.headers.contains_key(UNIQUE_HEADER)
     }
 
     /// Puts the current tenant into the keys' prefixes. A key without a prefix is a middleware's
-    /// own, and stays.
+    /// own, and stays. The report's key follows the idempotency key.
     pub(super) fn rescope_keys(&mut self) {
         let unique_key = self.headers.get_mut(UNIQUE_HEADER);
         for key in self.idempotency_key.iter_mut().chain(unique_key) {
@@ -57,6 +71,11 @@ impl JobMessage {
             {
                 *key = scoped(name, &self.fairness_key, own);
             }
+        }
+        if let Some(key) = &self.idempotency_key
+            && let Some(report_key) = self.headers.get_mut(TRACK_HEADER)
+        {
+            report_key.clone_from(key);
         }
     }
 

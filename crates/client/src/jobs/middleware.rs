@@ -31,8 +31,9 @@ use crate::{HandlerError, MessageId, Receipt};
 pub trait Middleware: Send + Sync + 'static {
     /// Wraps a send, and may change its message, including the tenant in `fairness_key`.
     ///
-    /// For [`Jobs::prepare`], a schedule or a final job, `next` sends nothing, and returns a
-    /// receipt whose ID is all zeros. A schedule takes only the tenant from the changed message.
+    /// For [`Jobs::prepare`], a schedule, a final job or a continuation's part, `next` sends
+    /// nothing, and returns a receipt whose ID is all zeros. A schedule takes only the tenant from
+    /// the changed message.
     fn send(
         &self,
         message: JobMessage,
@@ -41,7 +42,8 @@ pub trait Middleware: Send + Sync + 'static {
         next.send(message)
     }
 
-    /// Wraps the decoding of the arguments and the handler. Its result settles the job.
+    /// Wraps the decoding of the arguments, the handler and the storing of its continuation. Its
+    /// result settles the job.
     fn run(
         &self,
         _job: &JobRun,
@@ -100,7 +102,7 @@ impl<'a> NextSend<'a> {
         (self.inspect)(&message)?;
         match self.backend {
             Some(Backend::Broker(broker)) => Box::pin(broker.send(&message)).await,
-            Some(Backend::Fake(recorder)) => Ok(recorder.record(message)),
+            Some(Backend::Fake(recorder)) => Ok(recorder.change(|it| it.record(message))),
             None => Ok(UNSENT),
         }
     }

@@ -43,7 +43,7 @@ impl NamedBatch {
     pub async fn counts(&self) -> Result<Option<JobBatch>, JobError> {
         let broker = match &self.jobs.0.backend {
             Backend::Broker(broker) => broker,
-            Backend::Fake(recorder) => return Ok(recorder.batch_counts(&self.id)),
+            Backend::Fake(recorder) => return Ok(recorder.read(|it| it.batch_counts(&self.id))),
         };
         let id = &self.job_batch_id();
         let read = |host: Management| async move { host.job_batch(id).await };
@@ -64,7 +64,7 @@ impl NamedBatch {
     pub async fn cancel(&self) -> Result<bool, JobError> {
         let broker = match &self.jobs.0.backend {
             Backend::Broker(broker) => broker,
-            Backend::Fake(recorder) => return Ok(recorder.cancel_batch(&self.id)),
+            Backend::Fake(recorder) => return Ok(recorder.change(|it| it.cancel_batch(&self.id))),
         };
         let id = &self.job_batch_id();
         let block = |host: Management| async move { host.block_job_batch(id).await };

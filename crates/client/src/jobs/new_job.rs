@@ -6,10 +6,15 @@ use std::time::Duration;
 use super::definition::Spec;
 use super::job::current_tenant;
 use super::message::{
-    COST_HEADER, NAME_HEADER, PRIORITY_HEADER, TTL_HEADER, UNIQUE_HEADER, scoped,
+    CONTINUED_HEADER, COST_HEADER, NAME_HEADER, ON_DEAD_LETTER_HEADER, PRIORITY_HEADER,
+    TRACK_HEADER, TTL_HEADER, UNIQUE_HEADER, scoped,
 };
+use super::tracking::random_key;
 use super::{JobError, JobMessage};
 use crate::message::whole_ms;
+
+/// The headers that only the client or the broker sets.
+const RESERVED_HEADERS: [&str; 3] = [TRACK_HEADER, ON_DEAD_LETTER_HEADER, CONTINUED_HEADER];
 
 /// A job that has not been sent, from [`Definition::job`](super::Definition::job).
 ///
@@ -23,7 +28,8 @@ pub struct NewJob {
     headers: BTreeMap<String, String>,
     delay: Option<Duration>,
     pub(super) tenant: Option<String>,
-    pub(super) idempotency_key: Option<String>,
+    idempotency_key: Option<String>,
+    is_tracked: bool,
 }
 
 impl NewJob {
@@ -40,6 +46,7 @@ impl NewJob {
             delay: None,
             tenant: None,
             idempotency_key: None,
+            is_tracked: false,
         }
     }
 
@@ -79,7 +86,16 @@ impl NewJob {
         self
     }
 
-    /// Sets a header of the message.
+    /// Lets the broker keep the job's [report](super::Jobs::inspect), as
+    /// [`Jobs::send_tracked`](super::Jobs::send_tracked) does. A job without an idempotency key
+    /// gets a random one. [`JobMessage::handle`] returns the handle of a prepared job.
+    pub const fn track(mut self) -> Self {
+        self.is_tracked = true;
+        self
+    }
+
+    /// Sets a header of the message. `tanda-track`, `tanda-on-dead-letter` and `tanda-continued`
+    /// are reserved.
     pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.headers.insert(name.into(), value.into());
         self
@@ -90,7 +106,8 @@ impl NewJob {
     ///
     /// # Errors
     /// Fails if the arguments do not serialize as a JSON object, or would change on the way.
-    pub fn message(self) -> Result<JobMessage, JobError> {
+    /// Also fails if the job has a reserved header.
+    pub fn message(mut self) -> Result<JobMessage, JobError> {
         let name = self.spec.name;
         let invalid =
             |problem: &str| JobError::Invalid(format!("cannot encode the job {name:?}: {problem}"));
@@ -100,8 +117,26 @@ impl NewJob {
                 "its idempotency key is empty, so all such jobs would be duplicates; omit the key",
             ));
         }
-        let tenant = self.tenant.unwrap_or_else(current_tenant);
         let mut headers = self.headers;
+        if let Some(header) = headers
+            .keys()
+            .find(|it| RESERVED_HEADERS.contains(&it.as_str()))
+        {
+            return Err(invalid(&format!(
+                "the header {header} is reserved; remove it"
+            )));
+        }
+        if self.is_tracked && self.idempotency_key.is_none() {
+            self.idempotency_key = Some(random_key()?);
+        }
+        let tenant = self.tenant.unwrap_or_else(current_tenant);
+        let idempotency_key = self.idempotency_key.map(|key| scoped(name, &tenant, &key));
+        if let Some(key) = idempotency_key.as_ref().filter(|_| self.is_tracked) {
+            headers.insert(TRACK_HEADER.to_owned(), key.clone());
+        }
+        if let Some(job) = self.spec.on_dead_letter {
+            headers.insert(ON_DEAD_LETTER_HEADER.to_owned(), job.to_owned());
+        }
         headers.insert(NAME_HEADER.to_owned(), name.to_owned());
         headers.insert("content-type".to_owned(), "application/json".to_owned());
         if let Some(key) = self.unique_key {
@@ -111,10 +146,22 @@ impl NewJob {
             queue: self.spec.queue.to_owned(),
             payload,
             headers,
-            idempotency_key: self.idempotency_key.map(|key| scoped(name, &tenant, &key)),
+            idempotency_key,
             fairness_key: tenant,
             delay_ms: self.delay.map(whole_ms),
         })
+    }
+
+    /// Returns the message of a continuation's part, whose keys the worker derives.
+    pub(super) fn part_message(self) -> Result<JobMessage, JobError> {
+        if self.idempotency_key.is_none() && !self.is_tracked {
+            return self.message();
+        }
+        Err(JobError::Invalid(format!(
+            "the part {:?} has an idempotency key or is tracked, but the worker derives a part's \
+             keys; remove that option",
+            self.spec.name
+        )))
     }
 
     /// Returns the message of a job that the broker stores later. `role` names it in the error.
@@ -122,6 +169,7 @@ impl NewJob {
         let options = [
             ("a delay", self.delay.is_some()),
             ("an idempotency key", self.idempotency_key.is_some()),
+            ("the option track", self.is_tracked),
         ];
         match options.into_iter().find(|(_, is_set)| *is_set) {
             None => self.message(),

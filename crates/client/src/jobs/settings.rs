@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use tanda_api::settings::JobSettings;
 
 use super::message::{
-    BATCH_HEADER, COST_HEADER, NAME_HEADER, PRIORITY_HEADER, TTL_HEADER, UNIQUE_HEADER,
+    BATCH_HEADER, COST_HEADER, NAME_HEADER, ON_DEAD_LETTER_HEADER, PRIORITY_HEADER, TTL_HEADER,
+    UNIQUE_HEADER,
 };
 use super::{JobError, JobMessage};
 
@@ -58,6 +59,9 @@ impl Settings {
                  run `tanda queue update {queue} --dead-letter-queue true`, or set expect-drops"
             )));
         }
+        if message.headers.contains_key(ON_DEAD_LETTER_HEADER) {
+            self.require_reports("on_dead_letter")?;
+        }
         let mut options = message.headers.keys().filter_map(|it| self.option(it));
         let setting = match options.find(|(name, _)| name.is_none()) {
             Some((_, setting)) => setting,
@@ -75,6 +79,17 @@ impl Settings {
         Err(JobError::Invalid(format!(
             "the queue {:?} would ignore an option of this job; give it {setting}, {remedy}",
             message.queue
+        )))
+    }
+
+    /// Fails if the broker would ignore `feature`, which came with reports.
+    pub(super) fn require_reports(&self, feature: &str) -> Result<(), JobError> {
+        if self.0.has_reports {
+            return Ok(());
+        }
+        Err(JobError::Invalid(format!(
+            "the broker does not support {feature} yet; upgrade it, and run `tanda cluster \
+             finalize` on a cluster"
         )))
     }
 

@@ -2,9 +2,12 @@
 
 mod arguments;
 mod batches;
+mod continuations;
 mod control;
 mod outages;
+mod reports;
 mod tenants;
+mod watches;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;

@@ -1,15 +1,13 @@
-//! Finds a job by its idempotency key.
+//! The handle of a tracked job.
 
 use std::fmt;
 use std::str::FromStr;
 
 use ring::rand::{SystemRandom, generate};
 
-use super::broker::Broker;
 use super::message::{split_prefixed, split_scoped};
 use super::{JobError, JobMessage};
 use crate::Receipt;
-use crate::management::{CancelOptions, MessageInfo, Selector, ShowOptions};
 
 /// The result of [`Jobs::send_tracked`](super::Jobs::send_tracked).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,7 +15,7 @@ use crate::management::{CancelOptions, MessageInfo, Selector, ShowOptions};
 pub struct Tracked {
     /// The broker's confirmation.
     pub receipt: Receipt,
-    /// Identifies the job for [`Jobs::status`](super::Jobs::status) and for cancelling it.
+    /// Identifies the job for [`Jobs::inspect`](super::Jobs::inspect) and the related calls.
     pub handle: JobHandle,
 }
 
@@ -25,27 +23,9 @@ pub struct Tracked {
 /// the same text.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct JobHandle {
-    queue: String,
-    tenant: String,
-    idempotency_key: String,
-}
-
-/// The state of a tracked job.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum JobState {
-    /// The job waits for a run, a delay or a retry.
-    Waiting,
-    /// A worker has the job.
-    Running,
-    /// The handler has succeeded.
-    Completed,
-    /// The job was dead-lettered or dropped, or has expired.
-    Failed,
-    /// The job was cancelled, purged or replaced.
-    Cancelled,
-    /// The queue has never had the job, or no longer remembers it.
-    Unknown,
+    pub(super) queue: String,
+    pub(super) tenant: String,
+    pub(super) idempotency_key: String,
 }
 
 impl JobHandle {
@@ -55,47 +35,6 @@ impl JobHandle {
             tenant: message.fairness_key.clone(),
             idempotency_key: message.idempotency_key.clone().unwrap_or_default(),
         }
-    }
-
-    pub(super) async fn state(&self, broker: &Broker) -> Result<JobState, JobError> {
-        let show = async {
-            let selector = &self.selector(broker).await?;
-            let options = ShowOptions::default().outcome().payload_bytes(0);
-            let info = broker.hosts.read(|host| async move {
-                host.show_with(&self.queue, selector.clone(), options).await
-            });
-            info.await
-        };
-        let info = if_found(Box::pin(show).await)?;
-        Ok(info.map_or(JobState::Unknown, |it| JobState::of(&it, &self.queue)))
-    }
-
-    pub(super) async fn cancel(
-        &self,
-        broker: &Broker,
-        options: CancelOptions,
-    ) -> Result<bool, JobError> {
-        let cancel = async {
-            let selector = &self.selector(broker).await?;
-            let info = broker.hosts.change(|host| async move {
-                host.cancel_with(&self.queue, selector.clone(), options)
-                    .await
-            });
-            info.await
-        };
-        Ok(if_found(Box::pin(cancel).await)?.is_some())
-    }
-
-    async fn selector(&self, broker: &Broker) -> Result<Selector, JobError> {
-        let settings = broker.queues.get(&self.queue, false).settings().await?;
-        let idempotency_key = self.idempotency_key.clone();
-        if !settings.0.lookup_needs_fairness_key {
-            return Ok(Selector::IdempotencyKey(idempotency_key));
-        }
-        Ok(Selector::Keys {
-            fairness_key: self.tenant.clone(),
-            idempotency_key,
-        })
     }
 }
 
@@ -129,38 +68,6 @@ impl FromStr for JobHandle {
                 "{text:?} is not a job's handle; pass the unchanged text from a tracked send"
             ))
         })
-    }
-}
-
-impl JobState {
-    fn of(info: &MessageInfo, queue: &str) -> Self {
-        match (&info.message, &info.outcome) {
-            (Some(_), _) if info.queue != queue => Self::Failed,
-            (Some(message), _) => Self::of_present(&message.state),
-            (None, outcome) => match outcome.as_ref().map_or("", |it| &it.kind) {
-                "completed" | "delivered" => Self::Completed,
-                "dead_lettered" | "failed" | "expired" | "dropped" => Self::Failed,
-                "purged" | "cancelled" | "replaced" => Self::Cancelled,
-                _ => Self::Unknown,
-            },
-        }
-    }
-
-    /// The state of a job whose message is still in its queue.
-    pub(super) fn of_present(state: &str) -> Self {
-        match state {
-            "dead_lettering" => Self::Failed,
-            "leased" | "deciding" => Self::Running,
-            _ => Self::Waiting,
-        }
-    }
-}
-
-/// Returns `None` if the message or its queue does not exist.
-pub(super) fn if_found<T>(result: Result<T, JobError>) -> Result<Option<T>, JobError> {
-    match result {
-        Err(error) if error.has_code("message_not_found") || error.is_queue_not_found() => Ok(None),
-        result => result.map(Some),
     }
 }
 

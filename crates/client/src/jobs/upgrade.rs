@@ -66,14 +66,24 @@ pub(super) fn is_unavailable(error: &io::Error) -> bool {
 async fn upgrade(host: &Management) -> io::Result<Upgraded> {
     let query = host.vhost.as_ref().map(|it| format!("?vhost={it}"));
     let path = format!("/api/tanda/upgrade{}", query.unwrap_or_default());
-    let request = host.http.request(Method::GET, &path).await;
-    let (request, _token) = request.map_err(io::Error::other)?;
+    let answer = switch(host, &path, "fila").await?;
+    answer.map_err(|(status, body)| refusal(status, &body))
+}
+
+/// Switches a new connection to `protocol`. The inner error is the status and body of a refusal.
+pub(super) async fn switch(
+    host: &Management,
+    path: &str,
+    protocol: &'static str,
+) -> io::Result<Result<Upgraded, (StatusCode, Bytes)>> {
+    let request = host.http.request(Method::GET, path).await;
+    let (request, token) = request.map_err(io::Error::other)?;
     let request = request.body(Bytes::new()).map_err(io::Error::other)?;
     let connection = Connection::open(host.http.dial().await?).await;
     let connection = connection.map_err(io::Error::other)?;
-    let answer = connection.upgrade(request, "fila").await;
+    let answer = connection.upgrade(request, protocol).await;
     let answer = answer.map_err(|error| io::Error::new(UNAVAILABLE, error))?;
-    answer.map_err(|(status, body)| refusal(status, &body))
+    Ok(answer.inspect_err(|(status, _)| host.http.on_refusal(*status, token.as_ref())))
 }
 
 fn refusal(status: StatusCode, body: &[u8]) -> io::Error {

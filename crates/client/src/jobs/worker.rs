@@ -6,13 +6,15 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::TryFutureExt;
 use futures_util::future::join_all;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::dispatch::{Dispatcher, Handler};
 use super::queue_worker::QueueWorker;
 use super::running_keys::RunningKeys;
-use super::{Definition, Job, JobError, Jobs};
+use super::{Continuation, Definition, Job, JobError, Jobs};
 use crate::worker::{SHUTDOWN_TIMEOUT, Signals};
 use crate::{HandlerError, Shutdown, Worker};
 
@@ -50,15 +52,33 @@ impl JobWorker {
         }
     }
 
-    /// Adds the handler of a definition.
-    pub fn handle<A, F>(
-        mut self,
-        definition: Definition<A>,
+    /// Adds the handler of a definition. Its return value is the result of a tracked job.
+    pub fn handle<A, R, F>(
+        self,
+        definition: Definition<A, R>,
         handler: impl Fn(Job<A>) -> F + Send + Sync + 'static,
     ) -> Self
     where
         A: DeserializeOwned,
-        F: Future<Output = Result<(), HandlerError>> + Send + 'static,
+        R: Serialize + DeserializeOwned + 'static,
+        F: Future<Output = Result<R, HandlerError>> + Send + 'static,
+    {
+        self.handle_parent(definition, move |job| {
+            handler(job).map_ok(Continuation::complete)
+        })
+    }
+
+    /// Adds a handler that can [continue](super::JobRun::continue_with) its job with parts and a
+    /// final job.
+    pub fn handle_parent<A, R, F>(
+        mut self,
+        definition: Definition<A, R>,
+        handler: impl Fn(Job<A>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        A: DeserializeOwned,
+        R: Serialize + DeserializeOwned,
+        F: Future<Output = Result<Continuation<R>, HandlerError>> + Send + 'static,
     {
         let handler = Handler::new(definition, handler);
         if let Ok(broker) = self.jobs.broker() {

@@ -106,17 +106,23 @@ impl ManagementError {
         let text = |pointers: [&str; 2]| pointers.iter().find_map(|it| body.pointer(it)?.as_str());
         let message = text(["/error/message", "/reason"])
             .unwrap_or("the response is not a broker's; check the management URL");
+        let code = text(["/error/code", "/error"]).unwrap_or("");
+        let hint = text(["/error/hint", "/hint"]).unwrap_or("");
+        Self::rejected(status.as_u16(), code, message, hint)
+    }
+
+    pub(crate) fn rejected(status: u16, code: &str, message: &str, hint: &str) -> Self {
         Self::Rejected {
-            status: status.as_u16(),
-            code: text(["/error/code", "/error"]).unwrap_or("").to_owned(),
-            message: match text(["/error/hint", "/hint"]) {
-                None | Some("") => message.to_owned(),
-                Some(hint) => format!("{message}; {hint}"),
+            status,
+            code: code.to_owned(),
+            message: match hint {
+                "" => message.to_owned(),
+                hint => format!("{message}; {hint}"),
             },
         }
     }
 
-    pub(super) fn conflict(code: impl Into<String>, message: String) -> Self {
+    pub(crate) fn conflict(code: impl Into<String>, message: String) -> Self {
         Self::Rejected {
             status: StatusCode::CONFLICT.as_u16(),
             code: code.into(),

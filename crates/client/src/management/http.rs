@@ -74,12 +74,8 @@ impl Http {
             ManagementError::InvalidArgument(format!("cannot create the request: {error}"))
         })?;
         let (status, body) = Box::pin(self.send(request)).await?;
-        if let (StatusCode::UNAUTHORIZED, Some(tokens), Some(token)) =
-            (status, &self.tokens, &token)
-        {
-            tokens.invalidate(token);
-        }
         if !status.is_success() {
+            self.on_refusal(status, token.as_ref());
             return Err(ManagementError::of_response(&method, status, &body));
         }
         let json: &[u8] = if status == StatusCode::NO_CONTENT {
@@ -93,6 +89,14 @@ impl Http {
                 self.address
             ),
         })
+    }
+
+    /// Forgets a token that the broker has refused.
+    pub(crate) fn on_refusal(&self, status: StatusCode, token: Option<&Token>) {
+        if let (StatusCode::UNAUTHORIZED, Some(tokens), Some(token)) = (status, &self.tokens, token)
+        {
+            tokens.invalidate(token);
+        }
     }
 
     /// Starts a request with the login, and returns the token that it carries.

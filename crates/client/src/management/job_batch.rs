@@ -143,7 +143,7 @@ pub struct FinalJobStatus {
 /// The job that the broker stores once all jobs have completed. It has the batch's tenant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[must_use]
-pub struct FinalJob(pub(super) FinalJobSpec);
+pub struct FinalJob(pub(crate) FinalJobSpec);
 
 impl FinalJob {
     /// Creates an empty job for `queue`.

@@ -504,10 +504,14 @@ impl Management {
 
     pub(crate) fn path(&self, queue: &str, route: &str) -> Result<String, ManagementError> {
         let queue = segment("queue", queue)?;
-        Ok(match &self.vhost {
-            Some(vhost) => format!("/api/tanda/vhosts/{vhost}/queues/{queue}/{route}"),
-            None => format!("/api/tanda/queues/{queue}/{route}"),
-        })
+        Ok(self.vhost_path(&format!("queues/{queue}/{route}")))
+    }
+
+    pub(crate) fn vhost_path(&self, route: &str) -> String {
+        match &self.vhost {
+            Some(vhost) => format!("/api/tanda/vhosts/{vhost}/{route}"),
+            None => format!("/api/tanda/{route}"),
+        }
     }
 }
 

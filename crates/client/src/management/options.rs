@@ -41,8 +41,8 @@ impl ShowOptions {
 #[derive(Debug, Clone, Copy, Default)]
 #[must_use]
 pub struct CancelOptions {
-    force: bool,
-    forget_key: bool,
+    pub(crate) force: bool,
+    pub(crate) forget_key: bool,
 }
 
 impl CancelOptions {

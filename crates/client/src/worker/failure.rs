@@ -33,7 +33,7 @@ impl PermanentError {
 }
 
 /// The text of a handler's error, followed by each source that it does not quote yet.
-pub(super) fn describe<E: Display + 'static>(error: &E) -> String {
+pub(crate) fn describe<E: Display + 'static>(error: &E) -> String {
     // Types such as `anyhow::Error` list their sources in the alternate format.
     let mut text = format!("{error:#}");
     for source in chain(error).skip(1).map(ToString::to_string) {

@@ -24,6 +24,8 @@ use crate::error::{RequestError, SubscriptionError};
 use crate::fila::shell::linger::Linger;
 use crate::subscription::Subscription;
 use crate::throttle::Throttle;
+#[cfg(feature = "management")]
+pub(crate) use failure::describe;
 pub use failure::{CancelCause, HandlerError, PermanentError};
 pub use group::WorkerGroup;
 use hooks::NoRouter;

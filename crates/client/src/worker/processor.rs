@@ -277,13 +277,19 @@ async fn renew_until_lost(delivery: &Delivery, interval: Duration) {
     let interval = interval.min(length / 3);
     let remaining = || delivery.lease().remaining(Instant::now());
     let mut wait = interval.saturating_sub(length.saturating_sub(remaining()));
+    let mut progress_due_at = None;
     loop {
-        _ = timeout(wait.min(remaining()), delivery.lease().cancelled.notified()).await;
+        let changed = timeout(wait.min(remaining()), delivery.lease().changed.notified());
+        if let (Ok(()), Some(due_at)) = (changed.await, progress_due_at) {
+            // This wait would otherwise enlarge the task of every job.
+            Box::pin(delivery.lease().wait_for_end(due_at)).await;
+        }
         let left = remaining();
         if delivery.is_released() || left.is_zero() {
             break;
         }
         let sent_at = Instant::now();
+        progress_due_at = Some(sent_at + PROGRESS_INTERVAL);
         // A renewal must not shorten a lease that the handler has extended.
         let renewal = timeout(left, delivery.extend_lease(length.max(left)));
         // The handler's own nack may be waiting for its answer.
@@ -315,5 +321,7 @@ fn log(delivery: &Delivery, event: &'static str, cause: impl Display) {
     delivery.source().handle.shared.log.write(event, detail);
 }
 
+/// The shortest time between two renewals that a progress triggers.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 const CANCELLED: &str = "the handler was cancelled";
 const PANICKED: &str = "the handler panicked";

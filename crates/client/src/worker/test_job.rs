@@ -52,6 +52,7 @@ const COUNT_BYTES: usize = 4;
 pub struct TestJob {
     message: Message,
     attempt: u32,
+    pub(crate) message_id: [u8; 16],
 }
 
 /// How a handler, or the worker after it, has settled a [`TestJob`].
@@ -96,6 +97,7 @@ impl TestJob {
         Self {
             message,
             attempt: 1,
+            message_id: [1; 16],
         }
     }
 
@@ -160,7 +162,7 @@ impl TestJob {
         let mut writer = DeliveryWriter::new(&mut body);
         writer.push(&DeliveryItem {
             meta: DeliveryMeta {
-                message_id: [1; 16],
+                message_id: self.message_id,
                 weight: message.weight.unwrap_or(1),
                 attempt_count: self.attempt,
                 redrive_count: 0,

@@ -5,6 +5,7 @@ use tanda_wire::fila::field::Field;
 use tanda_wire::fila::resume::DeliveryName;
 
 use super::job::{EnqueueJob, SettleJob};
+use crate::settle::to_wire;
 
 /// The size limit of a batch, within the lowest `limits.max_body` that a broker can have.
 const GATHER_BYTES_MAX: usize = 63 * 1024;
@@ -17,7 +18,9 @@ pub(super) const COUNT_BYTES: usize = 4;
 /// A request that can share a frame with others of its kind.
 pub(super) trait Gather {
     /// The bytes that may follow the body for each item.
-    const TRAILER_BYTES: usize = 0;
+    fn trailer_bytes(&self) -> usize {
+        0
+    }
 
     /// The complete body: a `u32` count, then the items.
     fn body(&self) -> &Bytes;
@@ -41,7 +44,9 @@ impl Gather for EnqueueJob {
 }
 
 impl Gather for SettleJob {
-    const TRAILER_BYTES: usize = DeliveryName::SIZE_MIN;
+    fn trailer_bytes(&self) -> usize {
+        DeliveryName::SIZE_MIN + to_wire(self.value.as_ref()).size()
+    }
 
     fn body(&self) -> &Bytes {
         &self.body
@@ -77,7 +82,7 @@ impl<J> Default for Gathering<J> {
 impl<J: Gather> Gathering<J> {
     /// Adds a request. If it does not fit, returns the previous batch, which must be sent first.
     pub(super) fn push(&mut self, job: J) -> Option<Vec<J>> {
-        let job_bytes = job.body().len() + job.count() * J::TRAILER_BYTES;
+        let job_bytes = job.body().len() + job.count() * job.trailer_bytes();
         let bytes = self.bytes + job_bytes;
         let items = self.items + job.count();
         let fits = bytes <= GATHER_BYTES_MAX && items <= GATHER_ITEMS_MAX;

@@ -20,7 +20,7 @@ use crate::error::RequestError;
 use crate::lease::Lease;
 use crate::message_id::MessageId;
 use crate::producer::Receipt;
-use crate::settle::encode_acks;
+use crate::settle::{ItemValue, encode_acks, to_wire};
 
 /// The result of one message.
 pub(crate) type SendResult = Result<Receipt, RequestError>;
@@ -91,6 +91,8 @@ pub(crate) struct SettleJob {
     pub(crate) count: usize,
     /// The lease of each item; empty if the caller named the messages by ID.
     pub(crate) leases: Vec<Arc<Lease>>,
+    /// The result or progress of a single item.
+    pub(crate) value: Option<ItemValue>,
     pub(crate) reply: Responder<u64>,
     pub(crate) retry: Retry,
     pub(crate) _permit: Permit,
@@ -126,6 +128,10 @@ impl SettleJob {
             let name = self.leases.get(index).map(|it| it.name());
             name.unwrap_or_default().write(out)
         })
+    }
+
+    fn write_values(&self, out: &mut Vec<u8>) -> Result<(), EncodeError> {
+        (0..self.count).try_for_each(|_| to_wire(self.value.as_ref()).write(out))
     }
 }
 
@@ -183,6 +189,9 @@ impl InFlight {
                 write_body(jobs, out);
                 if resume != Resume::Off {
                     jobs.iter().try_for_each(|it| it.write_names(out))?;
+                    if jobs.iter().any(|it| it.value.is_some()) {
+                        jobs.iter().try_for_each(|it| it.write_values(out))?;
+                    }
                 }
             }
             Self::Call(job) => out.extend_from_slice(&job.body),

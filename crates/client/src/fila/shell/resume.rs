@@ -56,6 +56,11 @@ impl HeldLeases {
         self.leases.extend_from_slice(leases);
     }
 
+    /// A new leader lacks the progress of the running jobs.
+    pub(super) fn repeat_progress(&self) {
+        self.leases.iter().for_each(|it| it.send_progress());
+    }
+
     /// Starts the epoch of a `Consume` of `consume_bytes`, and returns what follows that body.
     pub(super) fn next_epoch(
         &mut self,

@@ -70,6 +70,9 @@ impl Subscribers {
         if self.opened.attach(id, request_id) {
             // Grant the credit released since the request was sent.
             self.grant(connection, id);
+            if let Some(subscriber) = self.opened.get(id) {
+                subscriber.held.repeat_progress();
+            }
         } else {
             connection.cancel(request_id);
         }

@@ -25,6 +25,7 @@ mod produce;
 mod reconnect;
 mod resume;
 mod tls;
+mod values;
 mod worker;
 
 const CONSUME_OK: ConsumeOk<'_> = ConsumeOk { consumer_id: "c" };

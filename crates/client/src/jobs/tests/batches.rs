@@ -47,7 +47,7 @@ async fn a_cancellation_removes_earlier_and_later_jobs() {
         }
         assert!(batch.cancel().await.unwrap());
         assert!(!batch.cancel().await.unwrap());
-        send().await.unwrap();
+        assert!(matches!(send().await, Err(JobError::BatchCancelled(_))));
         let worker = jobs.worker().handle(RENDER, |_| async { Ok(()) });
         assert_eq!(fake.drain(&worker).await.unwrap(), 0);
         assert_eq!(batch.counts().await.unwrap().unwrap().removed, earlier + 1);

@@ -20,7 +20,11 @@ fn fake(change: fn(&mut JobMessage)) -> Fake {
 #[tokio::test]
 async fn the_keys_and_the_handle_get_the_tenant_that_a_middleware_sets() {
     let fake = fake(|it| it.fairness_key = "acmé".into());
-    let job = SCAN.job(&page(1)).tenant("1:x").idempotency_key("2:k");
+    let job = SCAN
+        .job(&page(1))
+        .tenant("1:x")
+        .idempotency_key("2:k")
+        .track();
     let tracked = fake.jobs().send_tracked(job.clone()).await.unwrap();
     let expected = job.tenant("acmé").message().unwrap();
     assert_eq!(tracked.handle, JobHandle::of(&expected));

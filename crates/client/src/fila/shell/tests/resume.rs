@@ -28,7 +28,7 @@ impl Peer {
     }
 
     /// Interrupts a subscription, and accepts and returns its next `Consume`.
-    async fn interrupt(&mut self, request_id: u32) -> Sent {
+    pub(super) async fn interrupt(&mut self, request_id: u32) -> Sent {
         let metadata = [("resubscribe", "now")];
         self.error(request_id, ErrorCode::NodeNotReady, &metadata)
             .await;
@@ -37,7 +37,7 @@ impl Peer {
         sent
     }
 
-    async fn skip_to(&mut self, opcode: Opcode) -> Sent {
+    pub(super) async fn skip_to(&mut self, opcode: Opcode) -> Sent {
         loop {
             let sent = self.next().await.unwrap();
             if sent.header.opcode == opcode {
@@ -55,7 +55,10 @@ impl Sent {
     }
 }
 
-async fn resuming(builder: ClientBuilder, max_frame_size: u32) -> (Client, Peer, Network) {
+pub(super) async fn resuming(
+    builder: ClientBuilder,
+    max_frame_size: u32,
+) -> (Client, Peer, Network) {
     let (network, dial) = Network::new();
     let mut peer = network.peer();
     let connecting = builder.name("").connect_through(dial);
