@@ -11,6 +11,10 @@ from concurrent.futures import ThreadPoolExecutor
 import tanda
 
 _KINDS = (
+    (tanda.JobFailedError, "job_failed"),
+    (tanda.JobCancelledError, "job_cancelled"),
+    (tanda.NoResultError, "no_result"),
+    (tanda.BatchCancelledError, "batch_cancelled"),
     (tanda.UnroutableError, "unroutable"),
     (tanda.NackedError, "nacked"),
     (tanda.ManagementError, "http"),
@@ -45,6 +49,14 @@ class Context:
         if self.blocking:
             return await self.in_thread(method, *args, **kwargs)
         return await method(*args, **kwargs)
+
+    async def iterate(self, items):
+        if not self.blocking:
+            async for it in items:
+                yield it
+            return
+        while (it := await self.in_thread(next, items, ...)) is not ...:
+            yield it
 
     async def connect(self, module, name, target, /, tls=None, reconnect=None, **options):
         if tls is not None:

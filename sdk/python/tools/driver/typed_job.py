@@ -22,6 +22,24 @@ class Choice(enum.Enum):
     GREEN = "green"
 
 
+@dataclass(kw_only=True)
+class Arguments:
+    """The result of a `typed` job."""
+
+    text: str
+    integer: int
+    real: float
+    flag: bool
+    optional: str | None = None
+    items: list[int]
+    table: dict[str, str]
+    record: Record
+    choice: Choice
+    time: datetime
+    id: UUID
+    amount: Decimal
+
+
 def handler(run: Callable[[Any, dict[str, Any]], Any]) -> Callable[..., Any]:
     """Return a handler that passes its arguments to `run` in the form of `args`."""
 
@@ -40,14 +58,30 @@ def handler(run: Callable[[Any, dict[str, Any]], Any]) -> Callable[..., Any]:
         time: datetime,
         id: UUID,
         amount: Decimal,
-    ) -> Any:
-        assert (type(real), type(id), type(amount)) == (float, UUID, Decimal)
-        args = {"text": text, "integer": integer, "real": real, "flag": flag, "optional": optional}
-        args |= {"items": items, "table": table, "record": {"name": record.name}}
-        args |= {"choice": choice.value, "time": (time - _EPOCH) // _MILLISECOND}
-        return run(job, args | {"id": str(id), "amount": str(amount)})
+    ) -> Arguments:
+        return run(job, to_suite(**{"optional": optional} | job.args))
 
     return handle
+
+
+def to_suite(
+    real: float,
+    record: Record,
+    choice: Choice,
+    time: datetime,
+    id: UUID,
+    amount: Decimal,
+    **plain: Any,
+) -> dict[str, Any]:
+    assert (type(real), type(id), type(amount)) == (float, UUID, Decimal)
+    return plain | {
+        "real": real,
+        "record": {"name": record.name},
+        "choice": choice.value,
+        "time": (time - _EPOCH) // _MILLISECOND,
+        "id": str(id),
+        "amount": str(amount),
+    }
 
 
 def arguments(args: dict[str, Any]) -> dict[str, Any]:

@@ -15,6 +15,7 @@ class FakeBatch:
     jobs: list[RecordedJob] = field(default_factory=list)
     final: RecordedJob | None = None
     always: bool = False
+    is_open: bool = False
     is_cancelled: bool = False
 
     def counts(self) -> JobBatch:
@@ -23,6 +24,8 @@ class FakeBatch:
         state: JobBatchState = "finished"
         if self.is_cancelled:
             state = "cancelled"
+        elif self.is_open:
+            state = "open"
         elif pending:
             state = "closed"
         elif self.final and not self.always and count["completed"] < total:

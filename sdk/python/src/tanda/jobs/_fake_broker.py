@@ -15,7 +15,7 @@ from ._batch import Batch
 from ._control import StoredJob
 from ._fake_batch import FakeBatch
 from ._fake_job import RecordedJob
-from ._format import APPLICATION_HEADER, NAME_HEADER, ON_DEAD_LETTER_HEADER
+from ._format import APPLICATION_HEADER, NAME_HEADER, ON_DEAD_LETTER_HEADER, TRACK_HEADER
 from ._named_batch import BatchId
 from ._schedules import Existing, ScheduleEntry, ScheduleList, conflict_of
 from ._spec import Spec
@@ -54,9 +54,12 @@ class FakeBroker:
         return Receipt(job.id.bytes, False)
 
     def find(self, queue: str, key: Key) -> RecordedJob | None:
-        """Return the latest job with an idempotency key."""
-        with_key = (it for it in reversed(self.sent) if it.message.idempotency_key == key)
-        return next((it for it in with_key if it.message.queue == queue), None)
+        """Return the latest job that has `key` as its idempotency key, or else as its report's."""
+        for job in reversed(self.sent):
+            own_key = job.message.idempotency_key or job._header(TRACK_HEADER)
+            if (job.message.queue, own_key) == (queue, key):
+                return job
+        return None
 
     def send_each(self, messages: builtins.list[Message]) -> builtins.list[Receipt | Exception]:
         def attempt(message: Message) -> Receipt | Exception:
@@ -73,13 +76,14 @@ class FakeBroker:
         originals = {it.id for it in map(self.send, batch.messages) if it.duplicate}
         new = self.sent[start:]
         if known is None or (new and known.counts().state in ("finished", "failed")):
-            known = self._batches[key] = FakeBatch(key)
+            known = self._batches[key] = FakeBatch(key, is_open=True)
         known.jobs += new
         originals -= {it.id for it in known.jobs}
         if lost := [it for it in self.sent if it.id in originals and it.state != "completed"]:
             text = f"a job of the batch {batch.name!r} is a duplicate of the job {lost[0].id}"
             cause = "which has not completed and is not in this batch"
             raise ManagementError(f"{text}, {cause}", 409, "batch_duplicate")
+        known.is_open = False
         if known.is_cancelled:
             known.cancel()
         elif batch.then and not known.final:
