@@ -100,8 +100,8 @@ def test_the_signals_have_each_state(shop, fake):
         fake.drain()
     start = [("READY", []), ("RUNNING", [])]
     assert seen == [*start, ("SUCCESSFUL", []), *start, ("FAILED", [OSError])]
-    with pytest.raises(NotImplementedError):
-        result.refresh()
+    result.refresh()
+    assert result.status == "FAILED"
 
 
 def test_the_settings_can_add_middleware(shop):

@@ -3,12 +3,11 @@
 from collections.abc import Callable
 from contextvars import Context
 from datetime import timedelta
-from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from demo.process import wait_until
+from demo.process import TIMEOUT_S
 from django.conf import settings
 from django.tasks import signals, task_backends
 from django.test import override_settings
@@ -141,7 +140,7 @@ def test_the_worker_has_the_priority_and_time_of_each_enqueue(
         [first.id, "default", "default", -7, soon.isoformat()],
         [second.id, "default", "default", 5, None],
     ]
-    assert [first.id, second.id] == [str(it.id) for it in fake.sent]
+    assert [first.id, second.id] == [it.message.headers["tanda-track"] for it in fake.sent]
 
 
 @pytest.mark.parametrize("name", ["exits", "exits_async"])
@@ -191,10 +190,10 @@ def test_backends_that_share_a_queue_keep_their_own_attempts(
     start_worker("--backend=once", "--concurrency=1")
     assert notes(shop, 2) == [[1, failed.id], [last.id, "once", "once", -1, None]]
     with once:
-        show = partial(once.management.show, "default")
-        wait_until(lambda: show(failed.id).queue == "default.dlq", "the task is a dead letter")
-        assert show(retried.id).queue == "default"
-        once.management.cancel("default", retried.id, force=True)
+        handle_of = task_backends["once"].handle_of
+        assert once.wait(handle_of(failed.id), TIMEOUT_S) == "failed"
+        assert once.status(handle_of(retried.id)) in ("waiting", "running")
+        assert once.cancel(handle_of(retried.id), force=True)
 
 
 def test_backends_with_the_same_attempts_share_their_workers(shop: SimpleNamespace) -> None:

@@ -4,9 +4,12 @@ import sys
 from functools import wraps
 
 from django.core.cache import caches
+from django.core.exceptions import ValidationError
 from django.db import connection
 from django.tasks import task
 from django.utils import timezone
+
+from tanda.fila import PermanentError
 
 from .models import Note
 
@@ -34,6 +37,23 @@ def fail_once(context):
     note.call([context.attempt, context.task_result.id])
     if context.attempt == 1:
         raise OSError("the first attempt fails")
+
+
+@task
+def repeat(value, times):
+    return value * times
+
+
+@task
+def returns(kind):
+    return {"tuple": (1, b"text"), "model": Note(value=1)}[kind]
+
+
+@task
+def fails(kind):
+    errors = {"builtin": KeyError("row 7"), "django": ValidationError("row 7")}
+    errors["permanent"] = PermanentError("this.s: row 7")
+    raise errors[kind]
 
 
 @task

@@ -39,8 +39,9 @@ class OnCommit:
 class DeferredSend:
     """Runs at the last commit. A rollback discards a callback, so that the send never runs."""
 
-    def __init__(self, what: str, send: Callable[[], object]) -> None:
-        self._what = what
+    def __init__(self, task: str, result_id: str, send: Callable[[], object]) -> None:
+        self._task = task
+        self._result_id = result_id
         self._send = send
         self._uncommitted: set[str] = set()
         self.error: TandaError | None = None
@@ -51,6 +52,9 @@ class DeferredSend:
             it.on_commit(_Callback(self, it))
             it.run_and_clear_commit_hooks = partial(_run_commit_hooks, it)
 
+    def holds(self, result_id: str) -> bool:
+        return result_id == self._result_id and bool(self._uncommitted)
+
     def on_commit(self, connection: Any) -> None:
         if connection.alias not in self._uncommitted:
             return
@@ -60,12 +64,19 @@ class DeferredSend:
         try:
             self._send()
         except Exception as error:
-            text = f"the transaction has committed, but the send of {self._what} failed: {error}"
+            what = f"the task {self._task} with the ID {self._result_id}"
+            text = f"the transaction has committed, but the send of {what} failed: {error}"
             self.error = TandaError(text)
             self.error.outcome_unknown = getattr(error, "outcome_unknown", False)
             self.error.__cause__ = error
             if connection.in_atomic_block:  # A `TestCase` runs the callbacks by itself.
                 raise self.error from error
+
+
+def awaits_commit(result_id: str) -> bool:
+    """Whether an open transaction of this thread will send the task."""
+    opened = connections.all(initialized_only=True)
+    return any(send.holds(result_id) for it in opened for send in _sends(it))
 
 
 class _Callback(NamedTuple):
@@ -76,9 +87,13 @@ class _Callback(NamedTuple):
         self.send.on_commit(self.connection)
 
 
+def _sends(connection: Any) -> list[DeferredSend]:
+    return [it.send for _, it, _ in connection.run_on_commit if isinstance(it, _Callback)]
+
+
 def _run_commit_hooks(connection: Any) -> None:
     """Django drops the callbacks after one that raises, and has no hook that follows them all."""
-    sends = [it.send for _, it, _ in connection.run_on_commit if isinstance(it, _Callback)]
+    sends = _sends(connection)
     try:
         type(connection).run_and_clear_commit_hooks(connection)
     finally:

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from django.tasks import Task, task_backends
 from django.tasks.backends.base import BaseTaskBackend
-from django.utils.module_loading import import_string
+from django.utils.module_loading import autodiscover_modules, import_string
 
 from ..jobs import Definition, Job
 from ..jobs._format import NAME_HEADER
@@ -19,6 +19,7 @@ from ._header import TaskHeader
 from ._jobs import BackendJobs
 from ._middleware import CloseOldConnections, KeepCaches
 from ._parameters import Call, Parameters
+from ._result_id import ResultId, digest
 from ._runner import run_task
 
 _BROKER_OPTIONS = "url", "vhost", "addresses"
@@ -68,6 +69,24 @@ class Definitions:
             headers=header.to_headers(),
         ), fields
 
+    def find(self, result_id: ResultId) -> Task | None:
+        """Return the task of an ID, with its queue."""
+
+        def named(tasks: Mapping[str, Task]) -> Task | None:
+            found = (it for name, it in [*tasks.items()] if digest(name) == result_id.task_digest)
+            return next(found, None)
+
+        alias = self._backend.alias
+        if (task := named(_declared[alias])) is None:
+            autodiscover_modules("tasks")
+            task = named(_imported_tasks())
+        if task is None:
+            return None
+        for queue in self._backend.queues or {task.queue_name, *(it for it, _ in [*self._defined])}:
+            if digest(queue) == result_id.queue_digest:
+                return task.using(backend=alias, queue_name=queue)
+        return None
+
     def define_all(self, queues: Sequence[str], tanda_backends: Iterable[BaseTaskBackend]) -> None:
         """`using` can send any task of any backend to any of this backend's queues."""
         own = self._backend
@@ -95,8 +114,8 @@ class Definitions:
                 parameters = Parameters(task)
 
                 # The names of these parameters must differ from those of the task.
-                def handle(_tanda_job: Job, /, **_tanda_fields: Any) -> None:
-                    run_task(type(backend), task, parameters, _tanda_job)
+                def handle(_tanda_job: Job, /, **_tanda_fields: Any) -> Any:
+                    return run_task(type(backend), task, parameters, _tanda_job)
 
                 retries = _selected(backend, _RETRY_OPTIONS)
                 define = self.jobs.define(task.module_path, queue=queue, **retries)

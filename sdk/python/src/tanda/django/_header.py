@@ -20,7 +20,7 @@ class TaskHeader:
     priority: int | None = None
     run_after: str | None = None
     id: str | None = None
-    """The ID of a result that was returned before the broker gave the job its own."""
+    """The ID of the task's result. A schedule's job has none."""
 
     @classmethod
     def parse(cls, headers: Mapping[str, str]) -> Self | None:

@@ -1,6 +1,7 @@
 """Runs a task as a job, with Django's signals."""
 
 import traceback
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from os import getpid
@@ -11,6 +12,7 @@ from django.tasks import Task, TaskContext, TaskResult, TaskResultStatus, signal
 from django.tasks.base import TaskError
 from django.tasks.exceptions import InvalidTask
 from django.utils import timezone
+from django.utils.json import normalize_json
 
 from .._log import Log
 from ..fila import PermanentError
@@ -23,13 +25,13 @@ from ._parameters import Parameters
 _log = Log()
 
 
-def run_task(sender: type, task: Task, parameters: Parameters, job: Job) -> None:
+def run_task(sender: type, task: Task, parameters: Parameters, job: Job) -> object:
     try:
         result = _started(task, parameters, job)
     except UnknownField as error:
         reason = unknown_argument(job.delivery, error)
         job.delivery.postpone(*postponement(job.delivery, reason, _log))
-        return
+        return None
     signals.task_started.send(sender, task_result=result)
     context = [TaskContext(task_result=result)] if task.takes_context else []
     try:
@@ -48,6 +50,9 @@ def run_task(sender: type, task: Task, parameters: Parameters, job: Job) -> None
     result = replace(result, status=TaskResultStatus("SUCCESSFUL"), finished_at=timezone.now())
     object.__setattr__(result, "_return_value", value)
     signals.task_finished.send(sender, task_result=result)
+    with suppress(TypeError, ValueError, RecursionError):  # The report then says what is wrong.
+        value = normalize_json(value)
+    return value
 
 
 def _started(task: Task, parameters: Parameters, job: Job) -> TaskResult:
