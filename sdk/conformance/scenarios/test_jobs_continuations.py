@@ -130,7 +130,7 @@ def test_a_failed_final_job_fails_the_report(jobs):
     handle = jobs.track("split")
     worker = jobs.start(*NAMES)
     worker.run(continuation=pages(""))
-    worker.run(error="nothing to join", permanent=True)
+    has(worker.run(error="nothing to join", permanent=True), name="join")
     assert "nothing to join" in jobs.result(handle).error("job_failed")["message"]
 
 
@@ -143,6 +143,7 @@ def test_a_cancellation_ends_the_work_at_any_moment(jobs, broker, ended):
     for outcome in outcomes[:ended]:
         worker.run(**outcome)
     running = worker.next()
+    has(running, name=["split", "page", "page", "join"][ended])
     assert [jobs.cancel(handle, force=True) for _ in range(2)] == [True, False]
     jobs.result(handle).error("job_cancelled")
     worker.finish(running, **outcomes[ended])
