@@ -95,6 +95,7 @@ pub mod rates;
 #[cfg(feature = "server")]
 pub mod redrive;
 pub mod removal;
+pub mod report;
 #[cfg(feature = "server")]
 pub mod routing;
 #[cfg(feature = "server")]

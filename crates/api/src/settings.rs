@@ -129,4 +129,7 @@ pub struct JobSettings {
     pub dead_letter_queue: Option<String>,
     /// The queue has neither a dead-letter target nor `expect-drops`.
     pub loses_failed_jobs: bool,
+    /// The broker stores reports, sends jobs for dead letters, and lets batches fail. In a cluster,
+    /// that needs `cluster finalize`.
+    pub has_reports: bool,
 }

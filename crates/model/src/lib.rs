@@ -20,6 +20,7 @@ pub mod messaging;
 pub mod output;
 pub mod parameter;
 pub mod policy;
+pub mod report;
 pub mod request;
 pub mod schedule;
 pub mod script;

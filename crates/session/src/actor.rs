@@ -191,7 +191,7 @@ impl From<Permission> for login::Permission {
     fn from(grant: Permission) -> Self {
         match grant {
             Permission::Produce => Self::Write,
-            Permission::Consume => Self::Read,
+            Permission::Consume | Permission::Track => Self::Read,
             Permission::Admin => Self::Configure,
         }
     }

@@ -113,6 +113,7 @@ pub const LEADER: Order = Order {
         "activate",
         "groups",
         "job_batches",
+        "reports",
         "admin",
         "host",
         "engine",

@@ -32,6 +32,7 @@ mod publish;
 mod queue;
 mod quota;
 mod reconfigure;
+mod reports;
 mod routing;
 mod schedules;
 mod script;

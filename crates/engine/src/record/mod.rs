@@ -23,6 +23,7 @@ pub(crate) mod parameter;
 pub(crate) mod queue;
 pub(crate) mod reader;
 pub(crate) mod relay;
+pub(crate) mod report;
 mod runtime_config;
 pub(crate) mod saved;
 pub(crate) mod schedule;
@@ -150,6 +151,8 @@ kinds! {
     ConsumerDelay = 52,
     /// The state of a job batch was set, or batches were forgotten.
     JobBatch = 53,
+    /// Reports were set, released or forgotten.
+    Report = 54,
 }
 
 /// Why messages moved.
@@ -194,7 +197,7 @@ pub fn named_snapshot(record: &[u8]) -> Option<u64> {
 pub fn may_hold_contents(record: &[u8]) -> bool {
     matches!(
         record.first().copied().and_then(Kind::from_byte),
-        Some(Kind::Stored | Kind::Classified | Kind::Atomic | Kind::Image)
+        Some(Kind::Stored | Kind::Classified | Kind::Atomic | Kind::Image | Kind::Report)
     )
 }
 

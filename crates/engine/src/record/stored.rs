@@ -7,6 +7,7 @@ use super::classified::UnclassifiedFields;
 use super::job_batch::Joining;
 use super::lifetime::Lifetime;
 use super::reader::{Reader, decode_form};
+use super::report::Tracking;
 use super::{Kind, begin, put_short};
 
 /// Flags of a stored message that say which optional fields follow.
@@ -32,8 +33,7 @@ mod more {
     pub(super) const BODY: u8 = 16;
     pub(super) const SPILLED: u8 = 32;
     pub(super) const JOB_BATCH: u8 = 64;
-    pub(super) const ALL: u8 =
-        ATTRIBUTES | UNCLASSIFIED | EXPIRES | FORM | BODY | SPILLED | JOB_BATCH;
+    pub(super) const REPORT: u8 = 128;
 }
 
 /// The first fields of the record.
@@ -97,6 +97,7 @@ pub(crate) struct StoredMessage<'a> {
     /// batch. The next leader removes it.
     pub(crate) is_spilled: bool,
     pub(crate) job_batch: Option<Joining<'a>>,
+    pub(crate) report: Option<Tracking>,
     /// The length of the content, with attributes.
     pub(crate) len: u32,
 }
@@ -171,6 +172,7 @@ impl<'a> StoredMessage<'a> {
             (self.body_len.is_some(), more::BODY),
             (self.is_spilled, more::SPILLED),
             (self.job_batch.is_some(), more::JOB_BATCH),
+            (self.report.is_some(), more::REPORT),
         ];
         let set = flags.into_iter().filter(|(is_set, _)| *is_set);
         let more = set.fold(0, |all, (_, flag)| all | flag);
@@ -192,6 +194,9 @@ impl<'a> StoredMessage<'a> {
         }
         if let Some(joining) = self.job_batch {
             joining.encode(out);
+        }
+        if let Some(tracking) = self.report {
+            tracking.encode(out);
         }
         has::MORE
     }
@@ -222,9 +227,6 @@ impl<'a> StoredMessage<'a> {
 
     fn decode_more(&mut self, reader: &mut Reader<'a>) -> Result<(), ReplayError> {
         let flags = reader.u8()?;
-        if flags & !more::ALL != 0 {
-            return Err(reader.problem(&format!("a message with unknown fields {flags:#x}")));
-        }
         let has = |flag: u8| flags & flag != 0;
         self.attributes = has(more::ATTRIBUTES);
         self.is_spilled = has(more::SPILLED);
@@ -242,6 +244,9 @@ impl<'a> StoredMessage<'a> {
         self.body_len = has(more::BODY).then(|| reader.u32()).transpose()?;
         self.job_batch = has(more::JOB_BATCH)
             .then(|| Joining::decode(reader))
+            .transpose()?;
+        self.report = has(more::REPORT)
+            .then(|| Tracking::decode(reader))
             .transpose()?;
         Ok(())
     }

@@ -83,6 +83,10 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
                     }
                 }
             }
+            (Kind::Report, _) => {
+                let reports = super::reports::describe(reader)?;
+                lines.extend(reports.map(|(text, _)| format!("{queue} {text}")));
+            }
             (Kind::Queue, _) => {
                 let mut record = QueueRecord::decode(queue, reader)?;
                 (record.next_position, record.dead_letters_next_position) = (0, 0);

@@ -94,6 +94,11 @@ fn hash_record(
                 .then(|| hasher.hash_one((queue, it.key, it.id)));
             sum = sum.wrapping_add(hash.unwrap_or(0));
         }
+    } else if kind == Kind::Report {
+        for (text, place) in super::reports::describe(reader)? {
+            let value = place.map(|(at, len)| read(at, len));
+            sum = sum.wrapping_add(hasher.hash_one((queue, text, value)));
+        }
     } else if kind == Kind::Ledger {
         // The snapshot of a former leader may have refusals that it never logged.
         let ledger = ledger::decode(reader)?;

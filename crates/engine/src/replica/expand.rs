@@ -73,6 +73,8 @@ fn expand(
         for _ in 0..reader.u32()? {
             splitter.push(&Image::decode(&mut reader)?);
         }
+    } else if header.kind == Kind::Report {
+        super::reports::split(header, &mut reader, CONTENT_BYTES, splitter.out)?;
     } else if matches!(header.kind, Kind::Pages | Kind::MixedPages) {
         read_pages(header, &mut reader, read, |page, images| {
             let (id, slot) = (page.id, page.slot.0);

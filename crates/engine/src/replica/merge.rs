@@ -122,14 +122,17 @@ impl Merge {
             let record = schedule::encode(header.queue, header.time, name, paused);
             return Ok(self.on_messages(group, header.queue, record));
         }
-        // Nor must it repeat final jobs, so its messages run outside any job batch.
-        if header.kind == Kind::JobBatch && !self.is_home(group, header.queue) {
+        // Nor must it repeat final jobs or notices, so its messages have no batch and no report.
+        if matches!(header.kind, Kind::JobBatch | Kind::Report)
+            && !self.is_home(group, header.queue)
+        {
             return Ok(None);
         }
         if matches!(
             header.kind,
             Kind::Image
                 | Kind::JobBatch
+                | Kind::Report
                 | Kind::Remembered
                 | Kind::Weights
                 | Kind::Control

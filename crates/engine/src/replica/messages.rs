@@ -16,6 +16,7 @@ use crate::record::job_batch::JobBatchRecord;
 use crate::record::lifetime::Lifetime;
 use crate::record::reader::{Header, Reader};
 use crate::record::relay::RelayRecord;
+use crate::record::report::ReportRecord;
 use crate::record::stored::{StoredAt, StoredHead, StoredMessage};
 use crate::record::{MOVE_HAS_DEPARTURE, MoveReason, ledger, schedule};
 use crate::state::Change;
@@ -25,6 +26,7 @@ use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Flags, Slot};
 use crate::state::queue::job_batches::changes::JobBatchChange;
 use crate::state::queue::ledger::LedgerChange;
+use crate::state::queue::reports::Departure;
 use crate::state::queue::schedules::ScheduleChange;
 use crate::state::queues::QueueRole;
 use crate::storage::Storage;
@@ -218,7 +220,7 @@ impl MessageReplay<'_> {
             if entry.flags.has(Flags::DEDUP) && !queue.state.is_named() {
                 orphans.push(entry.id);
             }
-            self.count_departure(index, slot, header.time, reason);
+            self.count_departure(index, slot, (header.time, reason), false);
             self.apply(index, MessageChange::Removed(slot, header.time, outcome));
         }
         Ok(orphans)
@@ -255,7 +257,7 @@ impl MessageReplay<'_> {
                 self.count_unknown(from);
                 continue;
             };
-            self.count_departure(from, slot, header.time, departure);
+            self.count_departure(from, slot, (header.time, departure), true);
             let to = self.state.queues.index_or_placeholder(to);
             let slot = self.apply(
                 from,
@@ -281,10 +283,17 @@ impl MessageReplay<'_> {
         &mut self,
         index: QueueIndex,
         slot: Slot,
-        time: Millis,
-        reason: Option<DepartureReason>,
+        (time, reason): (Millis, Option<DepartureReason>),
+        is_move: bool,
     ) {
         if let Some(reason) = reason {
+            let departure = Departure {
+                slot,
+                time,
+                reason,
+                is_move,
+            };
+            self.apply(index, MessageChange::Departing(departure));
             let change = JobBatchChange::Departing(&[slot], time, reason);
             self.apply(index, MessageChange::JobBatch(change));
         }
@@ -387,6 +396,25 @@ impl MessageReplay<'_> {
         let index = self.state.queues.index_or_placeholder(queue);
         let change = JobBatchChange::Record(&record);
         self.apply(index, MessageChange::JobBatch(change));
+        Ok(())
+    }
+
+    pub(super) fn report(
+        &mut self,
+        at: Address,
+        header: Header,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), ReplayError> {
+        let record = ReportRecord::decode(reader)?;
+        if let ReportRecord::Set(images) = &record {
+            let times = images.iter().map(|it| it.row.id.enqueued_at());
+            *self.newest_time = times.fold(*self.newest_time, Millis::max);
+        }
+        let index = self.state.queues.index_or_placeholder(header.queue);
+        self.apply(
+            index,
+            MessageChange::Report(&record, at.record, header.time),
+        );
         Ok(())
     }
 

@@ -13,6 +13,7 @@ pub(crate) mod messages;
 mod needed_pages;
 pub(crate) mod page_planner;
 pub(crate) mod pages;
+mod reports;
 pub(crate) mod salvage;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -280,6 +281,7 @@ impl Replica {
             Kind::Schedule => self.messages().schedule(queue, reader),
             Kind::ScheduleFired => self.messages().schedules_fired(queue, reader),
             Kind::JobBatch => self.messages().job_batch(queue, reader),
+            Kind::Report => self.messages().report(at, header, reader),
             Kind::Relay => self.messages().relay(queue, reader),
             Kind::Pages => self.pages(queue, store).lane_pages(reader),
             Kind::MixedPages => self.pages(queue, store).mixed_pages(reader),

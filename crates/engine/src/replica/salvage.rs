@@ -29,7 +29,7 @@ pub struct Inlined {
     pub messages: u64,
     /// Bytes of those contents.
     pub bytes: u64,
-    /// Messages whose contents cannot be read.
+    /// Messages and reports whose contents cannot be read.
     pub lost: u64,
 }
 
@@ -156,6 +156,11 @@ pub fn inline_contents(
     let mut reader = Reader::new(record);
     let header = Header::decode(&mut reader)?;
     let mut inlined = Inlined::default();
+    if header.kind == Kind::Report {
+        let (record, lost) = super::reports::inline(header, &mut reader, read)?;
+        out.push(record);
+        return Ok(Inlined { lost, ..inlined });
+    }
     if header.kind != Kind::Image {
         out.push(record.to_vec());
         return Ok(inlined);

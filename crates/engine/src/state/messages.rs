@@ -1,12 +1,13 @@
 //! The changes of messages, and how each is applied.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::{DepartureReason, Ledger, MessageId, Millis};
+use tanda_model::{DepartureReason, Ledger, Lsn, MessageId, Millis};
 
 use super::queue::entries::{Flags, NIL, Slot};
 use super::queue::job_batches::changes::{JobBatchChange, JobBatchChanges};
 use super::queue::ledger::LedgerChange;
 use super::queue::moving::Moving;
+use super::queue::reports::{Departure, ReportChanges};
 use super::queue::schedules::ScheduleChange;
 use super::queues::{QueueRole, Queues};
 use crate::record::MoveReason;
@@ -17,6 +18,7 @@ use crate::record::lease::LoggedLease;
 use crate::record::lifetime::Lifetime;
 use crate::record::page::PagedLane;
 use crate::record::relay::RelayRecord;
+use crate::record::report::ReportRecord;
 use crate::record::stored::StoredMessage;
 use crate::storage::page::PagedMessage;
 use crate::storage::page_ref::PageRef;
@@ -81,6 +83,10 @@ pub(crate) enum MessageChange<'a> {
     /// A change of the schedule with this name.
     Schedule(&'a str, ScheduleChange),
     JobBatch(JobBatchChange<'a>),
+    /// A record with its address and its time.
+    Report(&'a ReportRecord<'a>, Lsn, Millis),
+    /// Changes the message's report, before `Removed` or `Moved`.
+    Departing(Departure),
 }
 
 /// The start or end of a delivery attempt.
@@ -122,9 +128,11 @@ impl MessageChange<'_> {
             } => {
                 queue.count(LedgerChange::Arrived(1));
                 let slot = queue.store(id, position, message, is_transient);
-                if let Some(key) = message.dedup
-                    && queue.entries.at(slot).flags.has(Flags::DEDUP)
-                {
+                let is_keyed = queue.entries.at(slot).flags.has(Flags::DEDUP);
+                if let Some(tracking) = message.report {
+                    ReportChanges { queue, segments }.track(id, message.key, tracking);
+                }
+                if let Some(key) = message.dedup.filter(|_| is_keyed) {
                     remember_key(queues, index, key, id);
                 }
                 return slot;
@@ -174,6 +182,8 @@ impl MessageChange<'_> {
             Self::Schedule(name, change) => queue.change_schedule(name, change),
             Self::JobBatch(JobBatchChange::Departing(..)) if queue.job_batches.is_none() => {}
             Self::JobBatch(change) => JobBatchChanges(queue).apply(change),
+            Self::Report(it, at, time) => ReportChanges { queue, segments }.apply(it, at, time),
+            Self::Departing(it) => _ = ReportChanges::depart(queues, index, it, segments),
             Self::Relay(record) => queue.change_transit(record),
             Self::Weight(lane) => queue.set_weight(lane),
             Self::Remembered(image) => queue.restore_key(image),

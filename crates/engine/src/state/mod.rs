@@ -18,6 +18,7 @@ pub(crate) mod queues;
 pub(crate) mod runtime_config;
 pub(crate) mod settings;
 pub(crate) mod snapshot;
+pub(crate) mod timers;
 pub(crate) mod users;
 
 use std::sync::Arc;

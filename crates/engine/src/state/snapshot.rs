@@ -1,8 +1,8 @@
 //! Snapshots: the replicated state at one log position, taken in slices while it changes
 //! ([ADR 5](../../../../docs/development/adr/0005-snapshots-pages-cold-segments.md)).
 //!
-//! Messages, schedules, job batches and unexpired deduplication keys are copied as they were
-//! ([`super::queue::snapshot`]), and so is key-value data. The rest, such as policies, users and
+//! Messages, schedules, job batches, reports and unexpired deduplication keys are copied as they
+//! were ([`super::queue::snapshot`]), and so is key-value data. The rest, such as policies, users and
 //! bindings, may be newer than that position. Its records set absolute values, so the log can be
 //! replayed onto it.
 
@@ -222,6 +222,7 @@ impl SnapshotProgress {
             }
             let queue = queues.at(index).state();
             let first = match queue.schedules {
+                _ if queue.reports.is_some() => QueueStage::Reports(0),
                 _ if queue.job_batches.is_some() => QueueStage::JobBatches(0),
                 Some(_) => QueueStage::Schedules(None),
                 None => QueueStage::Slots(0),

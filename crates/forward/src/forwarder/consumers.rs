@@ -289,7 +289,7 @@ impl Consumers {
 
 /// The holder that a settlement names, unless the settlement leaves the lease in place.
 fn ending_hold(item: &SettleItem) -> Option<(u32, &SettleItem)> {
-    let holder = match (item.settlement, item.queue) {
+    let holder = match (item.settlement.without_value(), item.queue) {
         (Settlement::Extend { .. } | Settlement::Refused(_), _) => return None,
         (Settlement::Unsent { consumer, .. } | Settlement::Oversized { consumer, .. }, _) => {
             holder_of(consumer)

@@ -1,6 +1,6 @@
 //! Which requests may be resent when their session ends without a reply.
 
-use tanda_model::manage::{self, browse, messages, policy, quotas};
+use tanda_model::manage::{self, browse, messages, policy, quotas, reports};
 use tanda_model::{
     AdminRequest, GroupRequest, KvInput, KvOp, Millis, QueueRequest, Request, SettleError,
     SettleItem, SettleQueue, SettleResult, Settlement, SubRequest, Take,
@@ -47,8 +47,11 @@ impl RetrySafety {
                 is_idempotent(request),
                 // A change that moves the leadership is answered by the next leader.
                 matches!(request, AdminRequest::ChangeCluster(_))
- // It may wait for the grace of the queue's previous owner.
- || matches!(request, AdminRequest::DeclareQueue(it) if it.exclusive && !it.name.is_empty())
+                    // It may wait for the grace of the queue's previous owner.
+                    || matches!(request, AdminRequest::DeclareQueue(it)
+                        if it.exclusive && !it.name.is_empty())
+                    || matches!(request, AdminRequest::Manage(it) if matches!(**it,
+                        manage::Request::Reports(reports::Request::AwaitReports(_))))
                     || matches!(request, AdminRequest::Group(it)
                         if matches!(**it, GroupRequest::Move { .. }
                             | GroupRequest::Locate(_)
@@ -104,7 +107,7 @@ pub fn is_ambiguous(items: &[SettleItem], results: &[SettleResult]) -> bool {
 /// Restricts a resent settlement to the delivery count `deliveries`. Its first attempt may have
 /// requeued the message, and it must not end the lease of a later delivery.
 pub(super) const fn restrict(item: &mut SettleItem, deliveries: Option<u32>) {
-    match (item.settlement, item.queue, deliveries) {
+    match (item.settlement.without_value(), item.queue, deliveries) {
         (
             Settlement::Ack
             | Settlement::Extend { .. }
@@ -218,6 +221,8 @@ const fn is_read(request: &manage::Request) -> bool {
         manage::Request::Messages(messages::Request::ForgetTenant(it)) => it.dry_run,
         manage::Request::Schedules(it) => it.is_read(),
         manage::Request::JobBatches(it) => it.is_read(),
+        // Its changes can be repeated.
+        manage::Request::Reports(_) => true,
         manage::Request::Import(it) => !matches!(
             it,
             manage::import::Request::ImportMessages(_)

@@ -177,7 +177,7 @@ fn add_bucket(sum: &mut BucketStats, more: &BucketStats) {
 }
 
 fn cursor(request: &mut AdminRequest) -> Option<&mut u32> {
-    use manage::Request::{Catalog, Consumers, Monitor, Work};
+    use manage::Request::{Catalog, Consumers, Monitor, Reports, Work};
     let AdminRequest::Manage(request) = request else {
         return None;
     };
@@ -189,6 +189,7 @@ fn cursor(request: &mut AdminRequest) -> Option<&mut u32> {
     | Monitor(monitor::Request::SampleLedgers(monitor::SampleLedgers { from, .. }))
     | Monitor(monitor::Request::SampleTemporary(monitor::SampleTemporary { from }))
     | Monitor(monitor::Request::SampleQueues(monitor::SampleQueues { from, .. }))
+    | Reports(manage::reports::Request::TakeDueLinks(manage::reports::TakeDueLinks { from }))
     | Work(work::Request::SampleTimingFaults(work::SampleTimingFaults { from }))
     | Work(work::Request::SampleJobBatches(work::SampleJobBatches { from }))
     | Work(work::Request::SampleFailedJobBatches(work::SampleFailedJobBatches { from }))
@@ -226,7 +227,7 @@ pub(super) fn take_group(request: &mut AdminRequest) -> Option<GroupId> {
 /// Adds the group number to the cursor in a reply from `group`. If that group has no more items,
 /// the cursor points to the start of the group `next`.
 pub(super) fn continue_list(reply: &mut AdminReply, group: GroupId, next: Option<GroupId>) {
-    use manage::Reply::{Catalog, Consumers, Monitor, Work};
+    use manage::Reply::{Catalog, Consumers, Monitor, Reports, Work};
     let start = |group: GroupId| u32::from(group.0) << GROUP_SHIFT;
     let advance = |from: Option<u32>| from.map(|it| it | start(group)).or_else(|| next.map(start));
     let AdminReply::Manage(reply) = reply else {
@@ -239,6 +240,7 @@ pub(super) fn continue_list(reply: &mut AdminReply, group: GroupId, next: Option
     | Monitor(monitor::Reply::SampleControls(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleLedgers(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleTemporary(monitor::Slice { next, .. }))
+    | Reports(manage::reports::Reply::TakeDueLinks(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleTimingFaults(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleThrottleFaults(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleVhostMemory(monitor::Slice { next, .. }))

@@ -103,7 +103,7 @@ impl Receipts {
                     continue;
                 };
                 let key = (name.of(&batch.data), item.id);
-                if item.settlement == Settlement::Ack {
+                if item.settlement.without_value() == Settlement::Ack {
                     self.deliveries.remove(conn.0, key);
                 } else if is_return(item.settlement)
                     && let Some(mut receipt) = self.deliveries.get(conn.0, key)
@@ -125,7 +125,7 @@ impl Receipts {
 
 const fn is_return(settlement: Settlement) -> bool {
     !matches!(
-        settlement,
+        settlement.without_value(),
         Settlement::Ack | Settlement::Extend { .. } | Settlement::Refused(_)
     )
 }

@@ -23,7 +23,9 @@ mod views;
 pub use self::{
     auth::guard::check_host,
     deps::{ApiDeps, Listener},
-    endpoints::upgrade::{SessionEndpoint, SessionLogin, SessionUpgrade, UpgradedConnection},
+    endpoints::upgrade::{
+        SessionEndpoint, SessionLogin, SessionUpgrade, UpgradedConnection, transfer,
+    },
     protocol::{Problem, without_port},
     server::{HttpService, UpgradeEndpoint},
 };

@@ -72,10 +72,11 @@ impl ApiKey {
         self.is_superadmin || self.grants.iter().any(covers)
     }
 
-    /// Whether the key has any permission on `queue`.
+    /// Whether the key has a permission on `queue` that lets it see the queue.
     #[must_use]
     pub fn may_touch(&self, queue: &str) -> bool {
-        self.is_superadmin || self.grants.iter().any(|grant| grant.covers(queue))
+        let covers = |grant: &Grant| grant.permission != Permission::Track && grant.covers(queue);
+        self.is_superadmin || self.grants.iter().any(covers)
     }
 
     /// Whether the key has `admin` on `*`.

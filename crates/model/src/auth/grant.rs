@@ -13,11 +13,13 @@ pub enum Permission {
     Consume = 2,
     /// Create, change, delete, inspect, redrive, purge.
     Admin = 3,
+    /// Read the reports of tracked jobs, and cancel those jobs.
+    Track = 4,
 }
 
 impl Permission {
     /// All permissions.
-    pub const ALL: [Self; 3] = [Self::Produce, Self::Consume, Self::Admin];
+    pub const ALL: [Self; 4] = [Self::Produce, Self::Consume, Self::Admin, Self::Track];
 
     /// Decodes a permission in a record.
     pub const fn from_byte(byte: u8) -> Option<Self> {
@@ -25,6 +27,7 @@ impl Permission {
             1 => Self::Produce,
             2 => Self::Consume,
             3 => Self::Admin,
+            4 => Self::Track,
             _ => return None,
         })
     }

@@ -47,6 +47,8 @@ features! {
     FailedJobBatches since 7,
     /// The event `Cancelled` of a subscription.
     CancelNotices since 7,
+    /// Reports and links, their settings, and the grant `track`.
+    Reports since 7,
 }
 
 impl Feature {

@@ -381,6 +381,7 @@ impl AdminRequest {
                 Messages(manage::messages::Request::ForgetTenant(it)) => (it.vhost, &it.name),
                 manage::Request::Schedules(it) => it.queue(),
                 manage::Request::JobBatches(it) => it.queue(),
+                manage::Request::Reports(it) => it.queue().map(|it| (it.vhost, &it.name))?,
                 Work(manage::work::Request::ShowWork(it)) => (it.vhost, &it.name),
                 Work(manage::work::Request::ShowJobs(it)) => (it.vhost, &it.name),
                 Work(manage::work::Request::ShowTimes(it)) => (it.vhost, &it.name),

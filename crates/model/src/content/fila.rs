@@ -2,12 +2,24 @@
 
 use core::ops::Range;
 
+use tanda_base::encode::put_short;
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Fila<'a>(pub(super) &'a [u8]);
 
 impl<'a> Fila<'a> {
     pub(super) fn headers(self) -> Pairs<'a> {
         Pairs::new(self.0)
+    }
+
+    /// `None` if there is no room for another header.
+    pub(super) fn with_header(self, name: &str, value: &str) -> Option<Vec<u8>> {
+        let (count, rest) = take_u16(self.0)?;
+        let mut out = count.checked_add(1)?.to_be_bytes().to_vec();
+        put_short(&mut out, name.as_bytes());
+        put_short(&mut out, value.as_bytes());
+        out.extend_from_slice(rest);
+        Some(out)
     }
 
     /// Where the payload is; its end may exceed the length of the bytes.

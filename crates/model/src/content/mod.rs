@@ -27,8 +27,8 @@ use std::borrow::Cow;
 pub use envelope::Envelope;
 use fila::Fila;
 use serde::{Deserialize, Serialize};
-use tanda_base::encode::put_short;
-use tanda_wire::amqp::{Properties, Value};
+use tanda_base::encode::{put_long, put_short};
+use tanda_wire::amqp::{Properties, Property, ShortStr, Table, TableWriter, Value};
 use tanda_wire::mapping::{FireMessage, write_fila_headers_of_amqp, write_fila_headers_of_fire};
 
 use self::fila::Pairs;
@@ -304,6 +304,32 @@ impl<'a> Content<'a> {
         let pairs = Pairs::new(&texts).map(|(name, value)| (own(name), own(value)));
         pairs.collect()
     }
+}
+
+/// A copy of a content that has a text header of this name. FireMQ's contents stay as they are.
+#[must_use]
+pub fn with_header(content: Content<'_>, name: &str, value: &str) -> Vec<u8> {
+    let added = match content.form {
+        _ if content.header(name.as_bytes()).is_some() => None,
+        Form::Fila => Fila(content.bytes).with_header(name, value),
+        Form::Amqp => with_amqp_header(content, name, value),
+        Form::Fire => None,
+    };
+    added.unwrap_or_else(|| content.bytes.to_vec())
+}
+
+fn with_amqp_header(content: Content<'_>, name: &str, value: &str) -> Option<Vec<u8>> {
+    let envelope = content.envelope()?;
+    let properties = Properties::decode(envelope.properties).ok()?;
+    let mut headers = (properties.headers()).map_or_else(Vec::new, |it| it.as_bytes().to_vec());
+    TableWriter::new(&mut headers).value(ShortStr::clip(name), &Value::text(value));
+    let (mut edited, mut out) = (Vec::new(), Vec::new());
+    properties.with(&mut edited, Property::Headers(Table::new(&headers).ok()?));
+    Envelope::write_names(&mut out, envelope.exchange, envelope.routing_key);
+    put_long(&mut out, &edited);
+    put_long(&mut out, envelope.body);
+    out.extend_from_slice(content.bytes.get(envelope.len..)?);
+    Some(out)
 }
 
 /// Appends attributes, or nothing if there are none.

@@ -54,6 +54,8 @@ pub enum StateKind {
     RuntimeConfig,
     /// Key-value data.
     Keyspace,
+    /// The reports of tracked jobs.
+    Reports,
 }
 
 impl StateKind {
@@ -61,6 +63,7 @@ impl StateKind {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Messages => "messages",
+            Self::Reports => "reports of tracked jobs",
             Self::EmptyQueues => "empty queues",
             Self::Routes => "exchanges and bindings",
             Self::DedupKeys => "deduplication keys",

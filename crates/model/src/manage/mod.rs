@@ -65,6 +65,7 @@ pub mod monitor;
 pub mod outcomes;
 pub mod policy;
 pub mod quotas;
+pub mod reports;
 pub mod routing;
 pub mod sample_changes;
 pub mod schedules;
@@ -114,6 +115,8 @@ pub enum Request {
     JobBatches(job_batches::Request),
     /// The reply is [`crate::AdminReply::Created`].
     ImportQueue(settings::ImportQueue),
+    /// Reads the reports of tracked jobs, and changes their links.
+    Reports(reports::Request),
 }
 
 /// The reply to a [`Request`] of the same family.
@@ -149,6 +152,8 @@ pub enum Reply {
     Schedules(schedules::Reply),
     /// See [`Request::JobBatches`].
     JobBatches(job_batches::Reply),
+    /// See [`Request::Reports`].
+    Reports(reports::Reply),
 }
 
 impl Reply {
@@ -170,6 +175,7 @@ impl Reply {
             Self::Schedules(reply) => reply.weight_bytes(),
             Self::JobBatches(reply) => reply.weight_bytes(),
             Self::Work(reply) => reply.weight_bytes(),
+            Self::Reports(reply) => reply.weight_bytes(),
             Self::Import(_) => 0,
         }
     }

@@ -215,6 +215,20 @@ pub enum Settlement {
         /// The message's fairness key starts no delivery meanwhile.
         cools_key: bool,
     },
+    /// An `Ack` with a result.
+    Complete {
+        /// The result.
+        value: Span,
+        /// The value is a text that says why the job has no result.
+        is_missing: bool,
+    },
+    /// An `Extend` with a progress.
+    Progress {
+        /// See [`Self::Extend`].
+        by_ms: u64,
+        /// The progress.
+        value: Span,
+    },
 }
 
 /// The result for one item: the new lease end for `Extend`, otherwise zero.
@@ -243,6 +257,19 @@ pub enum SettleError {
 }
 
 impl Settlement {
+    /// The settlement without its result or progress.
+    #[inline]
+    #[must_use]
+    pub const fn without_value(self) -> Self {
+        if let Self::Complete { .. } = self {
+            Self::Ack
+        } else if let Self::Progress { by_ms, .. } = self {
+            Self::Extend { by_ms }
+        } else {
+            self
+        }
+    }
+
     /// Whether the client returns the message to its queue, as the end of its lease would.
     #[inline]
     pub const fn is_requeue(self) -> bool {
@@ -297,6 +324,8 @@ impl Settlement {
             | Self::RejectAndRequeue
             | Self::Nack { .. }
             | Self::Extend { .. }
+            | Self::Complete { .. }
+            | Self::Progress { .. }
             | Self::Refused(_) => None,
         }
     }

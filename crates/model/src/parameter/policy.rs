@@ -53,6 +53,16 @@ impl Policy {
             .map_err(|problem| self.invalid(kind, problem))
     }
 
+    /// Checks that every node of a cluster with this version knows the definition's keys.
+    ///
+    /// # Errors
+    /// The cluster must be finalized first.
+    pub fn check_version(&self, kind: PolicyKind, version: u16) -> Result<(), TopologyError> {
+        let definition = Definition::parse(&self.definition, kind).unwrap_or_default();
+        let checked = (definition.values.iter()).try_for_each(|it| it.0.check_version(version));
+        checked.map_err(|it| self.invalid(kind, it.problem))
+    }
+
     /// The keys that Tanda accepts for compatibility with RabbitMQ and does not use.
     #[must_use]
     pub fn keys_without_effect(&self) -> Vec<&'static str> {

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use self::DefaultValue::{Broker, Derived, Flag as Is, Integer as Number, Text as Word, Unset};
 use super::QueueType;
 use super::ValueType::{self, Choice, Flag, Header, Script, Text, Throttles};
+use crate::{CLUSTER_VERSION_MIN, Feature};
 
 /// The other name of `fairness-key`. Requests are rewritten to the released name.
 pub const TENANT_HEADER: &str = "tenant-header";
@@ -44,6 +45,8 @@ pub struct Spec {
     pub is_inherited: bool,
     /// A queue record of format version 4 can hold the setting as an argument.
     pub is_legacy_argument: bool,
+    /// The first cluster version whose nodes all know the name.
+    pub since: u16,
 }
 
 /// The value of a setting that neither the queue nor a policy sets.
@@ -116,10 +119,15 @@ const PLAIN: Spec = Spec {
     is_source_only: false,
     is_inherited: false,
     is_legacy_argument: false,
+    since: CLUSTER_VERSION_MIN,
 };
 const SOURCE_ONLY: Spec = Spec {
     is_source_only: true,
     ..PLAIN
+};
+const REPORTS: Spec = Spec {
+    since: Feature::Reports.version(),
+    ..SOURCE_ONLY
 };
 const FIXED: Spec = Spec {
     is_fixed: true,
@@ -419,6 +427,17 @@ settings! {
         /// How long the queue remembers a job batch after its last job has left.
         BatchRetention = "batch-retention", duration(1), SOURCE_ONLY,
             defaults: [Number(86_400_000); 3];
+    }
+    "Reports" {
+        /// How long the queue keeps the state, result and error of a tracked job that has left.
+        ResultRetention = "result-retention", duration(1), REPORTS,
+            defaults: [Number(86_400_000); 3];
+        /// The most such jobs. Beyond that, the oldest of the tenant with the most are forgotten.
+        MaxResults = "max-results", integer(1, COUNT_MAX), REPORTS,
+            defaults: [Number(1_000_000); 3];
+        /// The same for the bytes of their results and errors.
+        MaxResultsBytes = "max-results-bytes", ValueType::Bytes, REPORTS,
+            defaults: [Number(1 << 30); 3];
     }
     "Scripts" {
         /// The Lua script that classifies each new job.

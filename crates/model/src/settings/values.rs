@@ -170,6 +170,20 @@ pub struct SettingError {
     pub problem: String,
 }
 
+impl Setting {
+    /// Checks that every node of a cluster with this version knows the setting.
+    ///
+    /// # Errors
+    /// The cluster must be finalized first.
+    pub fn check_version(self, cluster_version: u16) -> Result<(), SettingError> {
+        let since = self.spec().since;
+        (since <= cluster_version).ok_or_else(|| {
+            let advice = "upgrade every node and run `tanda cluster finalize`";
+            SettingError::new(self, format!("needs cluster version {since}; {advice}"))
+        })
+    }
+}
+
 impl SettingError {
     /// An error whose text is the setting's name and then `rest`.
     pub fn new(setting: Setting, rest: impl fmt::Display) -> Self {

@@ -229,6 +229,19 @@ impl LocalClient {
         reply_to::<C>(*reply)
     }
 
+    /// Like [`Self::ask`], for a request that the engine holds until something happens. It does not
+    /// count as a request in flight, so the caller must limit their number.
+    ///
+    /// # Errors
+    /// If the engine does not answer.
+    pub async fn ask_slowly<C: AdminCall>(&self, call: C) -> Result<C::Reply, ClientError> {
+        let own = Self {
+            permits: Arc::new(Semaphore::new(1)),
+            ..self.clone()
+        };
+        own.ask(call).await
+    }
+
     /// Not generic, so that it is compiled once for all calls.
     async fn ask_untyped(&self, mut request: AdminRequest) -> Result<AdminReply, ClientError> {
         loop {

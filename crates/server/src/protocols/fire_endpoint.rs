@@ -22,10 +22,7 @@ use tokio::sync::watch;
 use tungstenite::handshake::server::create_response_with_body;
 
 use super::{
-    MessageLimits, SharedContext,
-    fire::FireOverWeb,
-    stream::Stream,
-    upgrade::{reclaim, transfer},
+    MessageLimits, SharedContext, fire::FireOverWeb, stream::Stream, upgrade::reclaim,
     web_socket::WebSocket,
 };
 
@@ -75,7 +72,7 @@ impl UpgradeEndpoint for FireEndpoint {
             let hint = "the virtual host is given as ?vhost=NAME, percent-encoded";
             Problem::new(StatusCode::BAD_REQUEST, "bad_query", message, hint)
         })?;
-        let permit = transfer(&slot, &self.connection_limit)?;
+        let permit = tanda_management::http::transfer(&slot, &self.connection_limit)?;
         let trusted = is_trusted(request.headers(), &self.origins);
         let (config, limits) = (Arc::clone(&self.config), self.limits);
         let service = Arc::new(self.context.service(FireOverWeb { config, vhost }));

@@ -2,18 +2,15 @@
 
 use std::sync::Arc;
 
-use axum::http::StatusCode;
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
 use tanda_api::upgrade;
 use tanda_management::http::{
-    Problem, SessionEndpoint, SessionLogin, SessionUpgrade, UpgradedConnection,
+    Problem, SessionEndpoint, SessionLogin, SessionUpgrade, UpgradedConnection, transfer,
 };
 use tanda_model::VhostId;
 use tanda_runtime::listen::{
-    ConnectionSlot, Socket,
-    connection_limit::{ConnectionLimit, Permit},
-    startup_gate::StartupGate,
+    ConnectionSlot, Socket, connection_limit::ConnectionLimit, startup_gate::StartupGate,
 };
 use tokio::sync::watch;
 
@@ -71,23 +68,6 @@ async fn serve<P: Upgradable>(
     };
     let connection = Connection::new(service, Stream::Socket(socket), slot, stop);
     Box::pin(connection.upgraded(upgrade.login, &read).run()).await;
-}
-
-/// Counts an HTTP connection against the messaging limit instead of its own.
-pub(super) fn transfer(
-    slot: &ConnectionSlot,
-    limit: &Arc<ConnectionLimit>,
-) -> Result<Permit, Problem> {
-    let permit = limit.try_acquire().ok_or_else(|| {
-        Problem::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "connections_max",
-            "the broker has reached its connection limit",
-            "try again later, or raise limits.connections_max",
-        )
-    })?;
-    drop(slot.take_permit());
-    Ok(permit)
 }
 
 /// Recovers the socket, and any bytes read after the request.

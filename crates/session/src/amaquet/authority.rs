@@ -215,6 +215,7 @@ impl Link {
             Permission::Produce => "produce",
             Permission::Consume => "consume",
             Permission::Admin => "admin",
+            Permission::Track => "track",
         };
         let text = format!("{action} needs the permission {permission} on {name:?}");
         Failure::new(ErrorCode::Forbidden, text)

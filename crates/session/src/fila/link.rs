@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_model::{AdminRequest, ClusterView, GroupId, Held, Request, VhostInfo};
+use tanda_model::{AdminRequest, ClusterView, Feature, GroupId, Held, Request, VhostInfo};
 use tanda_wire::cursor::{DecodeError, Reader};
 use tanda_wire::fila::error::{META_RETRY_AFTER_MS, META_SCOPE, SCOPE_TENANT};
 use tanda_wire::fila::frame::FrameHeader;
@@ -66,6 +66,11 @@ pub struct Fila {
 }
 
 impl Fila {
+    /// Whether the cluster version in force has this feature.
+    pub(super) fn supports(&self, feature: Feature) -> bool {
+        (self.cluster.as_ref()).is_none_or(|it| feature.is_in(it.view.version))
+    }
+
     /// Recomputes what the connection knows about its cluster.
     pub(super) fn set_view(&mut self, view: Arc<ClusterView>) {
         let hinted_listener = match (self.has_http_hints, self.listener.ends_with(" tls")) {

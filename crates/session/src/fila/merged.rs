@@ -163,12 +163,15 @@ impl Item for SettleItem {
     fn queue(&self) -> Option<Span> {
         self.queue
             .name()
-            .filter(|_| self.settlement == Settlement::Ack)
+            .filter(|_| self.settlement.without_value() == Settlement::Ack)
     }
 
     fn shifted(mut self, offset: u32) -> Self {
         if let SettleQueue::Name(name) | SettleQueue::Owned { name, .. } = &mut self.queue {
             name.start += offset;
+        }
+        if let Settlement::Complete { value, .. } = &mut self.settlement {
+            value.start += offset;
         }
         self
     }

@@ -1,10 +1,10 @@
 //! Requests about API keys and their permissions.
 
-use tanda_model::{AdminRequest, Grant, Millis, NewApiKey, Permission};
+use tanda_model::{AdminRequest, Feature, Grant, Millis, NewApiKey, Permission};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::keys::{
     CreateApiKey, GetAcl, ListApiKeys, PERMISSION_ADMIN, PERMISSION_CONSUME, PERMISSION_PRODUCE,
-    RevokeApiKey, SetAcl, SetAclResult,
+    PERMISSION_TRACK, RevokeApiKey, SetAcl, SetAclResult,
 };
 
 use super::link::{Link, RawRequest};
@@ -68,9 +68,11 @@ pub(super) fn on_set_acl(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<SetAcl<'_>>(call) else {
         return;
     };
+    let is_known =
+        |it: &Permission| *it != Permission::Track || link.protocol.supports(Feature::Reports);
     let grants = frame.permissions.iter().map(|permission| {
         Some(Grant {
-            permission: permission_of(permission.kind)?,
+            permission: permission_of(permission.kind).filter(is_known)?,
             pattern: permission.pattern.into(),
         })
     });
@@ -108,5 +110,6 @@ pub(super) const fn name_of(permission: Permission) -> &'static str {
         Permission::Produce => PERMISSION_PRODUCE,
         Permission::Consume => PERMISSION_CONSUME,
         Permission::Admin => PERMISSION_ADMIN,
+        Permission::Track => PERMISSION_TRACK,
     }
 }

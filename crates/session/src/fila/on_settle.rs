@@ -98,7 +98,11 @@ fn decode_items<'a, T: Field<'a>>(
         }
     }
     let rest = call.body.get(batch.offset()..).unwrap_or_default();
-    if let Some(Err(error)) = Trailer::of(&link.protocol, rest).map(|it| it.restrict(&mut items)) {
+    let read = Trailer::of(&link.protocol, rest).map(|mut it| {
+        it.restrict(&mut items)?;
+        it.add_values(&link.protocol, call.body.len(), &mut items)
+    });
+    if let Some(Err(error)) = read {
         link.invalid_frame(call.request_id, &format!("{}: {error}", call.opcode));
         return None;
     }

@@ -1,13 +1,19 @@
-//! Reads the deliveries that a worker names after the body of a request.
+//! Reads the deliveries that a worker names after the body of a request, and their values.
 
 use core::num::NonZeroU64;
 
-use tanda_model::{LeaseOwner, MessageId, ReceivedDelivery, Resumption, SettleItem, SettleQueue};
+use tanda_model::report::TEXT_BYTES_MAX;
+use tanda_model::{
+    Feature, LeaseOwner, MessageId, ReceivedDelivery, Resumption, SettleItem, SettleQueue,
+    Settlement,
+};
 use tanda_wire::cursor::{DecodeError, Reader};
 use tanda_wire::fila::field::Field;
 use tanda_wire::fila::resume::{self as wire, DeliveryName};
+use tanda_wire::fila::settle::SettleValue;
 
 use super::link::Fila;
+use super::on_publish::span;
 
 /// The bytes that follow a request's published fields.
 pub(super) struct Trailer<'a>(Reader<'a>);
@@ -20,6 +26,10 @@ pub(super) enum TrailerError {
     NoWorker,
     #[error("{0} deliveries are named: name at most {max}", max = wire::Resumption::HELD_MAX)]
     TooMany(usize),
+    #[error("a progress has {0} bytes: use at most {TEXT_BYTES_MAX}")]
+    LongProgress(usize),
+    #[error("an item has a value of a kind that this request cannot have")]
+    WrongValue,
 }
 
 impl<'a> Trailer<'a> {
@@ -47,7 +57,7 @@ impl<'a> Trailer<'a> {
     }
 
     /// Restricts each settlement to the delivery that the trailer names for it.
-    pub(super) fn restrict(mut self, items: &mut [SettleItem]) -> Result<(), TrailerError> {
+    pub(super) fn restrict(&mut self, items: &mut [SettleItem]) -> Result<(), TrailerError> {
         for item in items {
             let it = DeliveryName::read(&mut self.0)?;
             if let Some((name, worker)) = item.queue.name().zip(NonZeroU64::new(it.worker)) {
@@ -58,6 +68,36 @@ impl<'a> Trailer<'a> {
                     attempt: SettleQueue::delivery(it.attempt_count, it.redrive_count),
                 };
             }
+        }
+        Ok(())
+    }
+
+    /// Adds the results or the progress that follow the names. The trailer ends at `body_bytes`.
+    pub(super) fn add_values(
+        mut self,
+        protocol: &Fila,
+        body_bytes: usize,
+        items: &mut [SettleItem],
+    ) -> Result<(), TrailerError> {
+        if self.0.remaining() == 0 || !protocol.supports(Feature::Reports) {
+            return Ok(());
+        }
+        for item in items {
+            let (bytes, is_missing) = match SettleValue::read(&mut self.0)? {
+                SettleValue::None => continue,
+                SettleValue::Json(it) => (it, false),
+                SettleValue::Missing(it) => (it, true),
+            };
+            let start = body_bytes - self.0.remaining() - bytes.len();
+            let value = span(span(0, start).len, bytes.len());
+            item.settlement = match (item.settlement, is_missing) {
+                (Settlement::Ack, _) => Settlement::Complete { value, is_missing },
+                (Settlement::Extend { .. }, false) if bytes.len() > TEXT_BYTES_MAX => {
+                    return Err(TrailerError::LongProgress(bytes.len()));
+                }
+                (Settlement::Extend { by_ms }, false) => Settlement::Progress { by_ms, value },
+                _ => return Err(TrailerError::WrongValue),
+            };
         }
         Ok(())
     }

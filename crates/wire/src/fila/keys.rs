@@ -7,6 +7,8 @@ use super::wire_struct::wire_struct;
 pub const PERMISSION_PRODUCE: &str = "produce";
 /// The permission to consume, ack, nack and extend.
 pub const PERMISSION_CONSUME: &str = "consume";
+/// A Tanda extension: the kind of a permission to read and cancel tracked jobs.
+pub const PERMISSION_TRACK: &str = "track";
 /// The permission to administer.
 pub const PERMISSION_ADMIN: &str = "admin";
 

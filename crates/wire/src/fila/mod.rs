@@ -51,6 +51,7 @@ pub mod queue_admin;
 pub mod redrive;
 pub mod resume;
 pub mod settle;
+mod settle_value;
 pub mod stats;
 pub mod throttle;
 

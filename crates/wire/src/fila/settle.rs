@@ -10,6 +10,7 @@
 use super::batch::{Batch, BatchWriter, offset_u32};
 use super::error_code::ErrorCode;
 use super::field::{EncodeError, Field, write_string};
+pub use super::settle_value::SettleValue;
 use super::wire_struct::wire_struct;
 use super::{MessageId, Opcode};
 use crate::cursor::{DecodeError, Reader};

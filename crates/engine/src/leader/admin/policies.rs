@@ -156,7 +156,9 @@ impl PolicyAdmin<'_> {
     ) -> Option<(ReplyTo, Reply)> {
         let empty = PolicySet::default();
         let set = self.policies.by_vhost.get(&vhost).unwrap_or(&empty);
-        let prepared = set.prepare(entries);
+        let version = self.core.config().cluster_version;
+        let known = (entries.iter()).try_for_each(|it| it.policy.check_version(it.kind, version));
+        let prepared = known.and_then(|()| set.prepare(entries));
         let admin = ParameterAdmin(self.core);
         let checked = prepared.and_then(|it| Ok((it, admin.set_policies(vhost, entries)?)));
         let (compiled, decision) = match checked {

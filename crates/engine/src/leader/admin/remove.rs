@@ -143,6 +143,10 @@ impl Remover<'_> {
             queue.messages() == 0
                 && queue.pending_dead_letters.len() == 0
                 && queue.schedules.is_none()
+                && queue
+                    .reports
+                    .as_ref()
+                    .is_none_or(|it| it.accounts.pinned().messages == 0)
                 && job_batches.open + job_batches.closed + job_batches.waiting_final_jobs == 0
                 && !queue.consumers.has_any()
         })

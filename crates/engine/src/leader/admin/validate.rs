@@ -72,12 +72,14 @@ pub(crate) fn check_changes(
     Ok(())
 }
 
-/// Checks the size of the scripts among `values`, and returns their total if there is one.
+/// Checks the size of the scripts among `values`, and returns their total if there is one. Also
+/// refuses a setting that some node may not know.
 pub(crate) fn script_bytes(
     values: &Values,
     engine: &EngineConfig,
 ) -> Result<Option<usize>, SettingError> {
     let mut total = None;
+    (values.iter()).try_for_each(|it| it.0.check_version(engine.cluster_version))?;
     for (setting, value) in values.iter().filter(|it| it.0.is_script()) {
         if !engine.has_script_host {
             return Err(SettingError::new(

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use tanda_model::manage::job_batches::{JobBatchError, JobBatchRef, JobBatchUpdate, Reply};
 use tanda_model::{AdminReply, Millis, QueueId, ReplyTo};
 
-use super::queue_timers::QueueTimers;
 use crate::leader::queue::Queue;
 use crate::state::queue::job_batches::table::Task;
+use crate::state::timers::Timers;
 
 #[derive(Debug, Default)]
 pub(crate) struct JobBatchAgenda {
-    pub(crate) timers: QueueTimers,
+    pub(crate) timers: Timers<QueueId>,
     /// The queues whose final jobs are on their way to other groups, with the cancellations that
     /// wait for the outcome.
     pub(crate) sending: BTreeMap<QueueId, Vec<Cancellation>>,

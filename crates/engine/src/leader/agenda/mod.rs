@@ -5,8 +5,9 @@ mod emptied;
 pub(crate) mod gets;
 pub(crate) mod job_batches;
 mod ledgers;
-mod queue_timers;
 pub(crate) mod receipts;
+mod report_feeds;
+mod reports;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -19,13 +20,14 @@ use self::emptied::Emptied;
 use self::gets::WaitingGets;
 use self::job_batches::JobBatchAgenda;
 use self::ledgers::UnloggedLedgers;
-use self::queue_timers::QueueTimers;
 use self::receipts::ReceiptAgenda;
+use self::reports::ReportAgenda;
 use crate::leader::paging::agenda::PagingAgenda;
 use crate::leader::paging::reads::ReadWait;
 use crate::leader::policy::agenda::PolicyAgenda;
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::Slot;
+use crate::state::timers::Timers;
 
 /// The work that [`Engine::run`](crate::Engine::run) has to do.
 #[derive(Debug, Default)]
@@ -60,8 +62,9 @@ pub(crate) struct Agenda {
     pub(crate) receipts: ReceiptAgenda,
     pub(crate) policies: PolicyAgenda,
     /// In wall time.
-    pub(crate) schedules: QueueTimers,
+    pub(crate) schedules: Timers<QueueId>,
     pub(crate) job_batches: JobBatchAgenda,
+    pub(crate) reports: ReportAgenda,
     /// Queues that have left the meta group, and still have messages or keys in it.
     pub(crate) discards: BTreeSet<QueueId>,
     /// After an upgrade: when and at which queue the logging of earlier key expiries continues.
@@ -130,6 +133,8 @@ impl Agenda {
             self.emptied.next_time(),
             self.ledgers.next_time(),
             self.job_batches.timers.next_time(),
+            self.reports.timers.next_time(),
+            self.reports.feeds.timers.next_time(),
             self.earlier_expiries.map(|(at, _)| at),
             self.policies.pause_end,
         ]
@@ -158,6 +163,7 @@ impl Agenda {
         self.timers.remove(&(queue.armed, index));
         self.schedules.remove(queue.identity().id);
         self.job_batches.timers.remove(queue.identity().id);
+        self.reports.remove(queue.identity().id);
         if queue.runnable {
             self.runnable.retain(|other| *other != index);
         }

@@ -284,6 +284,15 @@ impl Classifier<'_> {
         self.finish_classified(cx, index, &mut record);
     }
 
+    /// Gives a message other headers or attributes.
+    pub(crate) fn rewrite(&mut self, cx: &mut Cx<'_>, index: QueueIndex, slot: Slot, to: &[u8]) {
+        let (entry, mut record) = (&Classified::Rewritten(0, to), ClassifiedRecord::default());
+        self.store
+            .apply(index, MessageChange::Classified(slot, entry));
+        self.add_classified(cx, index, slot, entry, &mut record);
+        self.finish_classified(cx, index, &mut record);
+    }
+
     /// Computes a stored message's keys from its new values.
     pub(crate) fn late_keys(
         &self,

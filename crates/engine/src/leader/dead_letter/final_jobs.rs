@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use tanda_model::dead_letter::letter::Arrival;
 use tanda_model::dead_letter::relay::{Obstacle, Outcome};
 use tanda_model::manage::browse::Load;
-use tanda_model::{DeadLetterProblem, Overflow};
+use tanda_model::{Content, DeadLetterProblem, Overflow};
 
 use super::receiver::{Offer, Receiver};
 use crate::leader::context::Cx;
@@ -31,7 +31,8 @@ impl FinalJobReceiver<'_> {
         let mut arrival = Arrival::clone(offer.arrival);
         if let Some(index) = index {
             let (queue, it) = (self.0.core.queue(index), &mut arrival.message);
-            it.content = with_tenant_header(queue, &it.content, &it.key).into();
+            let content = Content::new(it.form, &it.content);
+            it.content = with_tenant_header(queue, content, &it.key).into();
         }
         let offer = &Offer {
             arrival: &arrival,

@@ -281,6 +281,10 @@ impl Engine {
             }
             Request::Controls(it) => ControlAdmin(&mut self.core.change()).on_request(cx, to, it),
             Request::JobBatches(it) => job_batch_admin!(self).on_request(cx, to, it),
+            Request::Reports(it) => {
+                let operation = report_admin!(self).on_request(cx, to, it);
+                self.run_operation(cx, operation);
+            }
             Request::Schedules(it) => schedule_admin!(self).on_request(cx, to, it),
             Request::Import(CheckImport(it)) => message_importer!(self).on_check(cx, to, &it),
             Request::Import(ImportMessages(it)) => message_importer!(self).on_import(cx, to, &it),

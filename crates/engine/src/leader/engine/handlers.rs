@@ -83,6 +83,8 @@ handlers! {
     );
     reconfigurer = crate::leader::reconfigure::Reconfigurer(core; policies);
     remover = crate::leader::admin::remove::Remover(core; inbound, deleted_queues);
+    report_admin = crate::leader::reports::admin::ReportAdmin(core;);
+    report_runner = crate::leader::reports::runner::ReportRunner(core; inbound);
     schedule_admin = crate::leader::schedules::admin::ScheduleAdmin(core; inbound, schedules);
     schedule_runner = crate::leader::schedules::runner::ScheduleRunner(core; inbound, schedules);
     script_runs = crate::leader::script::ScriptRuns(core; scripts);

@@ -185,11 +185,13 @@ impl Engine {
         Trimmer::new(&mut self.core.change()).scan_backlog(cx);
         dead_letters!(self).run_dead_letters(cx);
         job_batch_runner!(self).run(cx);
+        report_runner!(self).run(cx);
         self.run_urgent(cx);
         self.core.change().flow().run_waiters(now);
         Gets::new(&mut self.core.change()).retry_waiting(cx);
         Scheduler::new(&mut self.core.change()).deliver(cx);
         self.run_groups(cx);
+        self.core.change().agenda_mut().reports.feeds.run(cx);
         self.end_step(cx);
         self.core.has_work(now)
             || self.core.throttles.has_work(now)
@@ -319,6 +321,7 @@ impl Engine {
             .chain(of_operations)
             .chain(of_deletions)
             .chain(self.core.agenda().job_batches.replies())
+            .chain(self.core.agenda().reports.feeds.replies())
             .chain(self.core.agenda().gets.replies())
     }
 
@@ -331,7 +334,8 @@ impl Engine {
         let statistics = self.routes.traffic.memory_bytes() + self.core.histories().memory_bytes();
         let throttles = self.core.throttles.memory_bytes() + self.policies.memory_bytes();
         let parts = self.core.queue_bytes() + config + scratch + self.replies.memory_bytes();
-        (parts + throttles + statistics + self.orphans.memory_bytes()) as u64
+        let others = self.orphans.memory_bytes() + self.core.agenda().reports.memory_bytes();
+        (parts + throttles + statistics + others) as u64
     }
 
     #[inline]

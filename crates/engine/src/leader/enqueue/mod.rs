@@ -12,6 +12,7 @@ pub(crate) mod message_ids;
 pub(crate) mod open_record;
 mod replacements;
 pub(crate) mod restore;
+mod tracking;
 pub(crate) mod writer;
 
 use std::collections::VecDeque;

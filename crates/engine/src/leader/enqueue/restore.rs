@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::import::{RestoreError, RestoreMessages, RestoreOutcome};
-use tanda_model::{Content, MessageId, Millis, Ordering, PublishError, PublishResult};
+use tanda_model::report::ReportKey;
+use tanda_model::{
+    Content, DepartureReason, MessageId, Millis, Ordering, PublishError, PublishResult,
+};
 
 use super::Inbound;
 use super::admission::Admitter;
@@ -16,6 +19,7 @@ use crate::leader::queue::dead_letters::failed_in::FailedIn;
 use crate::leader::queue::incoming::{Incoming, Origin};
 use crate::leader::store::accounting::Accounting;
 use crate::leader::store::messages::Messages;
+use crate::leader::store::reports::ReportLog;
 use crate::record::classified::UnclassifiedFields;
 use crate::record::dedup_key::KeyImage;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
@@ -188,6 +192,16 @@ impl MessageRestorer<'_> {
         image.encode(&mut record);
         cx.journal.append(&record);
         self.core.apply(owner, MessageChange::Remembered(image));
+        // The job's report would still say that it has left.
+        let (is_dead_letter, key) = (owner != self.index, ReportKey(key));
+        ReportLog::new(self.core, owner).replace(cx, key, None, |it| {
+            it.row.id = id;
+            it.row.is_held = true;
+            it.row.reason = is_dead_letter.then_some(DepartureReason::DeadLetteredRejected);
+            it.link
+                .take_if(|it| it.parent != id)
+                .inspect(|_| it.row.is_pinned = false);
+        });
         true
     }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::EventKind;
-use tanda_model::{Lsn, MessageId, PublishError, PublishResult};
+use tanda_model::{Form, Lsn, MessageId, PublishError, PublishResult};
 
 use super::Inbound;
 use super::admission::{Admitter, Target};
@@ -11,6 +11,7 @@ use super::due::due_of;
 use super::job_batch::{NamedJobBatch, is_blocked};
 use super::key_weight::{kept_weight, message_weight};
 use super::open_record::SharedBody;
+use super::tracking::{may_be_tracked, tracking};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::delivery::trim::Trimmer;
@@ -22,6 +23,7 @@ use crate::leader::store::accounting::Accounting;
 use crate::leader::store::atomic::AtomicStep;
 use crate::leader::store::ledgers::Ledgers;
 use crate::leader::store::recorder::Recorder;
+use crate::leader::store::reports::ReportLog;
 use crate::record::stored::{StoredAt, StoredMessage};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::{NIL, Slot};
@@ -146,6 +148,9 @@ impl Writer<'_> {
             body_len: queue.limits().measure_body(new.form, new.content),
             is_spilled,
             job_batch,
+            report: (may_be_tracked(queue, new) && !is_transient)
+                .then(|| tracking(queue, config, new, (id, keys.dedup)))
+                .flatten(),
             len: (new.content.len() + new.attributes.len()) as u32,
         };
         let may_record = Recorder::may_record_all(queue);
@@ -159,6 +164,9 @@ impl Writer<'_> {
             is_transient,
         };
         let slot = self.core.apply(index, change);
+        if let Some(it) = message.report {
+            ReportLog::new(self.core, index).note_key(it.role, it.key);
+        }
         if may_record {
             Recorder::new(self.core, index).record(&[slot], EventKind::Published);
         }
@@ -206,7 +214,7 @@ impl Writer<'_> {
     }
 
     /// Whether a new message stays in memory only, and whether it is transient but goes to the log
-    /// to save memory, or so that its job batch can count it after a restart.
+    /// to save memory, or for its job batch or its report.
     #[inline]
     fn place_transient(
         &mut self,
@@ -225,7 +233,8 @@ impl Writer<'_> {
             .queue_bytes()
             .saturating_add(len.saturating_mul(queues));
         let spills = self.core.config().is_hot(queue.memory_counted + len, total)
-            || NamedJobBatch::of(queue, new).is_some();
+            || NamedJobBatch::of(queue, new).is_some()
+            || queue.is_transient() && new.form == Form::Fila && may_be_tracked(queue, new);
         self.inbound.open.spilled += u64::from(spills);
         (!spills, spills)
     }

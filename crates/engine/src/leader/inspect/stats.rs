@@ -108,6 +108,7 @@ impl Inspector<'_> {
         let resolver = queue.resolver(&self.config.defaults);
         let effective = Setting::ALL
             .iter()
+            .filter(|it| it.check_version(self.config.cluster_version).is_ok())
             .map(|&it| (it, resolver.get(it), resolver.source(it)));
         Ok(Box::new(SettingsReport {
             definition: queue.definition().clone(),

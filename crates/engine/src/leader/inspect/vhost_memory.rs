@@ -59,10 +59,12 @@ fn parts(queue: &Queue) -> impl Iterator<Item = (StateKind, usize)> {
         (StateKind::Schedules, schedules),
         (StateKind::TenantLimits, limits),
     ];
-    let rest = (queue.memory_counted).saturating_sub(named.iter().map(|it| it.1).sum());
+    let reports = (queue.reports.as_ref()).map(|it| (StateKind::Reports, it.memory_bytes()));
+    let named = named.into_iter().chain(reports);
+    let rest = (queue.memory_counted).saturating_sub(named.clone().map(|it| it.1).sum());
     let kind = match queue.messages() {
         0 => StateKind::EmptyQueues,
         _ => StateKind::Messages,
     };
-    named.into_iter().chain([(kind, rest)])
+    named.chain([(kind, rest)])
 }

@@ -2,7 +2,7 @@
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::job_batches::CheckFinalJob;
-use tanda_model::{Form, Millis, PublishError};
+use tanda_model::{Content, Form, Millis, PublishError};
 
 use crate::leader::queue::dead_letters::final_job::{content, with_tenant_header};
 use crate::leader::queue::incoming::{Incoming, Origin};
@@ -21,7 +21,7 @@ pub(super) fn check(store: &QueueStore, index: QueueIndex, it: &CheckFinalJob) -
         job,
     );
     let new = &Incoming {
-        content: &with_tenant_header(queue, &content, key),
+        content: &with_tenant_header(queue, Content::new(Form::Amqp, &content), key),
         buffer: None,
         form: Form::Amqp,
         attributes: &[],

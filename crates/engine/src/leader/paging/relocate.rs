@@ -35,6 +35,8 @@ pub struct Survivor {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SurvivorLocation {
     Memory(Slot),
+    /// The value of the report in this slot.
+    Report(u32),
     /// In the page with this id and first position. The lane is `NIL` for a mixed page.
     Page {
         lane: u32,
@@ -64,6 +66,7 @@ impl Moved {
 pub struct SurvivorCursor {
     queue: QueueIndex,
     slot: Slot,
+    report: u32,
     /// The queue's in-memory messages have been scanned.
     among_pages: bool,
     page: PageCursor,
@@ -144,6 +147,7 @@ impl Relocator<'_> {
         queues.any(|it| {
             let has_contents = it.messages() > 0
                 || it.schedules.is_some()
+                || it.reports.is_some()
                 || it.job_batches().counts().total() > 0;
             it.placement().is_frozen() || !it.placement().is_here() && has_contents
         })
@@ -195,6 +199,27 @@ impl Relocator<'_> {
             return;
         };
         let visits = (*left + 1).saturating_mul(SLOTS_PER_COST);
+        if let Some(table) = queue
+            .reports
+            .as_ref()
+            .filter(|it| cursor.report < it.slots())
+        {
+            let slots = cursor.report..cursor.report.saturating_add(visits).min(table.slots());
+            *left = left.saturating_sub((slots.end - slots.start) / SLOTS_PER_COST);
+            cursor.report = slots.end;
+            return out.extend(slots.filter_map(|slot| {
+                let row = table.at(slot).filter(|it| it.value.is_some())?;
+                victims
+                    .contains(&segments.segment_of(row.at))
+                    .then(|| Survivor {
+                        queue: queue.identity().id,
+                        position: 0,
+                        location: SurvivorLocation::Report(slot),
+                        at: row.at,
+                        len: row.len,
+                    })
+            }));
+        }
         for slot in queue.entries.live_slots(cursor.slot, visits) {
             let entry = queue.entries.at(slot);
             let durable = !entry.flags.has(Flags::TRANSIENT);
@@ -303,7 +328,7 @@ impl Relocator<'_> {
     fn page_slot(&self, survivor: &Survivor) -> Option<PageSlot> {
         let queue = self.queues.get(self.queues.index_of(survivor.queue)?)?;
         let page = match survivor.location {
-            SurvivorLocation::Memory(_) => None,
+            SurvivorLocation::Memory(_) | SurvivorLocation::Report(_) => None,
             SurvivorLocation::Page { lane: NIL, id, .. } => queue.mixed.get(id),
             SurvivorLocation::Page { lane, id, first } => queue.keys.page_of(lane, id, first),
         };
@@ -368,6 +393,12 @@ impl Relocator<'_> {
             };
             match first.survivor.location {
                 SurvivorLocation::Memory(slot) => self.relocate_entry(index, slot, first),
+                SurvivorLocation::Report(slot) => self.queues.at_mut(index).relocate_report(
+                    slot,
+                    first.survivor.at,
+                    first.new_at,
+                    &mut self.storage.segments,
+                ),
                 SurvivorLocation::Page { lane: NIL, id, .. } => {
                     _ = self.relocate_mixed_page(index, id, these)
                 }

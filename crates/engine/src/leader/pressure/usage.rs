@@ -23,7 +23,7 @@ pub(crate) struct Usage {
 pub(super) struct VhostUsage {
     /// Queues that hold nothing. Only their deletion frees this memory.
     pub(super) empty_bytes: usize,
-    /// Queues that hold messages, deduplication keys, open batches or waiting final jobs.
+    /// Queues that hold messages, deduplication keys, reports, open batches or waiting final jobs.
     pub(super) occupied_bytes: usize,
 }
 
@@ -98,6 +98,7 @@ fn is_occupied(queue: &Queue) -> bool {
     let has_batches = |it: JobBatchCounts| it.open + it.waiting_final_jobs > 0;
     queue.messages() > 0
         || queue.dedup.len() > 0
+        || queue.reports.is_some()
         || Hooks::backlog(queue) > 0
         || queue.job_batches.is_some() && has_batches(queue.job_batches().counts())
 }

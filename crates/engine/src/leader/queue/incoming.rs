@@ -6,6 +6,7 @@ use bytes::Bytes;
 use tanda_model::content::delivery_marker::is_republished;
 use tanda_model::content::due_time::DueTime;
 use tanda_model::keys::hash::{Properties, WHOLE_QUEUE, key_hash, names_tenant, tenant_hash};
+use tanda_model::report::ReportKey;
 use tanda_model::{
     Content, EngineConfig, Feature, Form, KeyKind, KeyPart, Limits, MissingOrderingKey, Ordering,
     Overflow, PublishBatch, PublishError, PublishItem, idempotency_hash,
@@ -294,6 +295,12 @@ impl Intake<'_> {
 
     /// The hash of a message's deduplication key.
     pub(crate) fn dedup_of(&self, new: &Incoming<'_>) -> Option<u128> {
+        // A part is a duplicate for as long as it has a report.
+        if self.queue.reports.is_some()
+            && let Some(key) = ReportKey::of_part(new.idempotency_key)
+        {
+            return Some(key.0);
+        }
         match &self.queue.settings().dedup_key {
             Some(parts) => self.dedup_by_key(parts, new),
             None => self.dedup_by_default(new),

@@ -3,15 +3,17 @@
 pub(crate) mod late;
 pub(crate) mod outcome;
 mod requeues;
+mod results;
 pub(crate) mod resume;
 pub(crate) mod returns;
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::EventKind;
+use tanda_model::manage::reports::ValueKind;
 use tanda_model::policy::delayed_retry::RequeueCause;
 use tanda_model::{
-    DeadLetterReason, FailureReason, Lsn, Millis, Ordering, ReplyTo, SettleBatch, SettleError,
-    SettleItem, SettleResult, Settlement,
+    DeadLetterReason, FailureReason, Lsn, MessageId, Millis, Ordering, ReplyTo, SettleBatch,
+    SettleError, SettleItem, SettleResult, Settlement,
 };
 
 use self::outcome::{LeaseOutcomes, SettleScratch};
@@ -30,6 +32,7 @@ use crate::leader::queue::tenants::cooldown::Outcome;
 use crate::leader::store::access::QueueParts;
 use crate::leader::store::messages::{Messages, Retry};
 use crate::leader::store::recorder::Recorder;
+use crate::leader::store::reports::ReportLog;
 use crate::record::POSITIONS_MAX;
 
 /// The reply to a settle request, while it is built.
@@ -112,8 +115,12 @@ impl Settlements<'_> {
                     results.push(Err(SettleError::Superseded));
                     continue;
                 }
-                let end = JobEnd::of(item.settlement);
+                let (given, end) = (item.settlement, JobEnd::of(item.settlement));
                 let item = &RetryRules(queue).interpret(item);
+                let is_reported = queue.reports.is_some() && settled_lease(queue, item).is_ok();
+                if is_reported && end == Some(JobEnd::Failed) {
+                    ReportLog::new(self.core, index).on_failure(cx, item.id, given.error(data));
+                }
                 let buffers = &mut self.core.consumers.shared_buffers;
                 let queues = |it| self.core.store.queues().get(it);
                 if !buffers.is_empty()
@@ -147,6 +154,9 @@ impl Settlements<'_> {
                     data,
                     &mut scratch,
                 ));
+                if is_reported {
+                    self.take_value(cx, index, (item.id, given), data, &mut scratch);
+                }
             }
             LeaseOutcomes::new(self.core).finish_settle(cx, index, &mut scratch);
         }
@@ -160,6 +170,32 @@ impl Settlements<'_> {
             Lsn::ZERO
         } else {
             queue.last_lsn
+        }
+    }
+
+    /// Call after a settlement has found its lease.
+    #[inline(never)]
+    fn take_value(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        (id, settlement): (MessageId, Settlement),
+        data: &[u8],
+        scratch: &mut SettleScratch,
+    ) {
+        if let Settlement::Progress { value, .. } = settlement {
+            ReportLog::new(self.core, index).on_progress(id, value.of(data));
+        } else if let Settlement::Complete { value, is_missing } = settlement {
+            let kind = match is_missing {
+                true => ValueKind::NoResult,
+                false => ValueKind::Result,
+            };
+            let (queue, value) = (self.core.queue(index), (kind, value.of(data)));
+            let results = &mut scratch.results;
+            (scratch.acked).pop_if(|slot| results.push(cx, queue, *slot, value).is_some());
+            if results.is_full() {
+                LeaseOutcomes::new(self.core).finish_settle(cx, index, scratch);
+            }
         }
     }
 
@@ -227,6 +263,9 @@ impl Settlements<'_> {
             let consumer = self.core.consumers.identify(lease.consumer);
             Recorder::new(self.core, index).record_by(slot, EventKind::LeaseExpired, consumer, &[]);
             let error = b"the lease expired";
+            if !lease.is_reclaim() {
+                ReportLog::new(self.core, index).on_failure(cx, id, error);
+            }
             let outcome = (!lease.is_reclaim()).then_some(Outcome::Failed { error });
             LeaseOutcomes::new(self.core).count_for_cooldown(cx.now, index, lease, outcome);
             let queue = self.core.store.queue_mut(index);
@@ -313,6 +352,8 @@ const fn error_without_queue(settlement: Settlement, missing: SettleError) -> Se
         | Settlement::Reject
         | Settlement::RejectAndRequeue
         | Settlement::Nack { .. }
-        | Settlement::Extend { .. } => missing,
+        | Settlement::Extend { .. }
+        | Settlement::Complete { .. }
+        | Settlement::Progress { .. } => missing,
     }
 }

@@ -9,6 +9,7 @@ use tanda_model::{
 };
 
 use super::requeues::Requeues;
+use super::results::Results;
 use super::settled_lease;
 use crate::leader::classify::Classifier;
 use crate::leader::classify::causes::Causes;
@@ -36,7 +37,9 @@ use crate::state::queue::entries::Slot;
 /// Settlements of one queue, written as one record of each kind.
 #[derive(Debug, Default)]
 pub(crate) struct SettleScratch {
-    acked: Vec<Slot>,
+    pub(super) acked: Vec<Slot>,
+    /// Acknowledged jobs that are not in `acked`, because they have a result.
+    pub(super) results: Results,
     /// No-ack deliveries that their session has sent.
     sent: Vec<Slot>,
     /// Rejected messages of a queue without a dead-letter target.
@@ -126,7 +129,7 @@ impl LeaseOutcomes<'_> {
                 JobTypes::on_sent(queue, now, slot);
                 scratch.sent.push(slot);
             }
-            Settlement::Ack => {
+            Settlement::Ack | Settlement::Complete { .. } => {
                 // Remove the lease now, so that a repeated id in the batch is not found.
                 queue.end_lease(item.id);
                 scratch.acked.push(slot);
@@ -166,7 +169,7 @@ impl LeaseOutcomes<'_> {
                 (scratch.requeues).postpone(self.core, now, (index, slot), delay_ms);
                 scratch.any_requeued = true;
             }
-            Settlement::Extend { by_ms } => {
+            Settlement::Extend { by_ms } | Settlement::Progress { by_ms, .. } => {
                 let expires_at = now.after_ms(by_ms.min(LEASE_MS_MAX));
                 if let Some(tenants) = &mut queue.tenants {
                     tenants.on_extend(slot, now);
@@ -233,7 +236,7 @@ impl LeaseOutcomes<'_> {
                 .on_ended(queue, queue.entries.at(lease.slot).id, lease);
         }
         let kind = match settlement {
-            Settlement::Ack => EventKind::Acked,
+            Settlement::Ack | Settlement::Complete { .. } => EventKind::Acked,
             Settlement::Fail { .. } | Settlement::Nack { .. } | Settlement::RejectAndRequeue => {
                 EventKind::Nacked
             }
@@ -243,6 +246,7 @@ impl LeaseOutcomes<'_> {
             Settlement::Unsent { .. }
             | Settlement::Oversized { .. }
             | Settlement::Extend { .. }
+            | Settlement::Progress { .. }
             | Settlement::Refused(_) => return,
         };
         let consumer = self.core.consumers.identify(lease.consumer);
@@ -330,6 +334,7 @@ impl LeaseOutcomes<'_> {
         }
         scratch.extended = Timed::default();
         Classifier::new(self.core).store_causes(cx, index, &mut scratch.causes);
+        scratch.results.write(cx, self.core, index);
         for (slots, reason) in [
             (&mut scratch.acked, DepartureReason::Acknowledged),
             (&mut scratch.sent, DepartureReason::DeliveredNoAck),

@@ -22,7 +22,7 @@ use crate::{ContentRead, Journal};
 
 /// Maximum record bytes per message and queue, excluding content and keys (a record of its own with
 /// every field). Also bounds a settlement.
-const MESSAGE_BYTES_MAX: usize = 176;
+const MESSAGE_BYTES_MAX: usize = 193;
 /// The record that restores the weight of a message's lane, without the key.
 const WEIGHTS_BYTES_MAX: usize = 64;
 /// The field with which a message creates a job batch.

@@ -15,6 +15,7 @@ use super::accounting::Accounting;
 use super::dedup_keys::DedupKeys;
 use super::ledgers::Ledgers;
 use super::recorder::Recorder;
+use super::reports::ReportLog;
 use crate::leader::context::Cx;
 use crate::leader::inspect::activity::failures::FailureWatch;
 use crate::leader::inspect::activity::job_types::JobTypes;
@@ -58,7 +59,7 @@ impl Messages<'_> {
         reason: DepartureReason,
     ) {
         for slots in slots.chunks(POSITIONS_MAX) {
-            self.before_departure(cx, index, slots, reason);
+            self.before_departure(cx, index, slots, reason, false);
             let mut positions = core::mem::take(&mut self.store.positions);
             positions.clear();
             let mut has_dedup_key = false;
@@ -103,7 +104,12 @@ impl Messages<'_> {
         index: QueueIndex,
         slots: &[Slot],
         reason: DepartureReason,
+        is_move: bool,
     ) {
+        let owner = self.store.queues().dedup_owner(index);
+        if self.store.queue(owner).reports.is_some() {
+            ReportLog::new(self.store, owner).on_departure(index, slots, (cx.now, reason), is_move);
+        }
         let queue = self.store.queue_mut(index);
         TimingWatch::on_departure(queue, slots);
         FailureWatch::on_departure(queue, slots);
@@ -166,7 +172,7 @@ impl Messages<'_> {
         let expires = self.store.queue(to).expiry.lifetime_from(cx.now, None);
         let mut bytes_left = MEASURED_BYTES_MAX;
         for slots in slots.chunks(POSITIONS_MAX) {
-            self.before_departure(cx, from, slots, departure);
+            self.before_departure(cx, from, slots, departure, true);
             let (mut old, mut new) = (Vec::new(), Vec::new());
             for &slot in slots {
                 let position = self.store.queue(to).next_position();
@@ -410,7 +416,8 @@ impl Messages<'_> {
             queue.consumers.forget_awaited();
             let has_keys = queue.dedup.len() > 0 || !queue.transit.is_empty();
             let has_job_batches = queue.job_batches().counts().total() > 0;
-            if queue.messages() > 0 || has_keys || has_job_batches || queue.schedules.is_some() {
+            let has_others = queue.schedules.is_some() || queue.reports.is_some();
+            if queue.messages() > 0 || has_keys || has_job_batches || has_others {
                 store.agenda.discards.insert(queue.identity().id);
             }
         }

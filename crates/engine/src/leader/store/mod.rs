@@ -14,18 +14,21 @@ pub(crate) mod ledgers;
 pub(crate) mod lookup;
 pub(crate) mod messages;
 pub(crate) mod recorder;
+pub(crate) mod reports;
 pub(crate) mod route_changes;
 pub(crate) mod schedules;
 pub(crate) mod shared_changes;
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::monitor::Counter;
+use tanda_model::report::ReportKey;
 use tanda_model::{ConfigScope, DeadLetterReports, EngineConfig, Lsn, MessageId, Millis, VhostId};
 
 use self::accounting::Accounting;
 use self::atomic::{Atomic, AtomicBudget, AtomicStep};
 use self::guard::{ChangedQueues, QueueGuard};
 use self::lease_budget::{LeaseBudget, limit_bytes};
+use self::reports::ReportLog;
 use self::route_changes::RouteChanges;
 use self::shared_changes::SharedChanges;
 use crate::leader::agenda::Agenda;
@@ -48,6 +51,7 @@ use crate::record::catalog::CatalogRecord;
 use crate::record::control::{Control, ControlRecord};
 use crate::record::queue::QueueRecord;
 use crate::record::relay::RelayRecord;
+use crate::record::report::Role;
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::{NIL, Slot};
 use crate::state::{Change, State};
@@ -142,6 +146,9 @@ impl QueueStore {
 
     #[inline]
     pub(crate) fn change_lease(&mut self, index: QueueIndex, slot: Slot, change: LeaseChange) {
+        if self.queue(index).reports.is_some() {
+            ReportLog::new(self, index).on_lease(slot, change);
+        }
         self.apply(index, MessageChange::Lease(slot, change));
     }
 
@@ -253,6 +260,9 @@ impl QueueStore {
         self.agenda.list_for_scripts(index, queue);
         if queue.job_batches.is_some() {
             self.agenda.job_batches.on_change(queue, self.metrics.now);
+        }
+        if queue.reports.is_some() || self.agenda.reports.counts(queue) {
+            (self.agenda.reports).on_change(queue, self.metrics.now, &self.config);
         }
         if may_reorder {
             self.note_emptied(index);
@@ -369,6 +379,12 @@ impl QueueStore {
     ) -> Option<MessageId> {
         let (index, key) = self.state.queues.dedup_entry(index, dedup?);
         let queue = self.queue_mut(index);
+        if let Some(part) = queue
+            .report(ReportKey(key))
+            .filter(|it| it.role == Role::Part)
+        {
+            return Some(part.id);
+        }
         let window_ms = queue.settings().dedup_window_ms;
         // More than a publish adds, so that expiry keeps up with any rate.
         queue

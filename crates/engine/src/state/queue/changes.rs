@@ -94,6 +94,7 @@ impl QueueState {
             body_len: image.body_len,
             is_spilled: image.is_spilled,
             job_batch: None,
+            report: None,
             len: image.content.len(),
         };
         // A snapshot lists messages in any order.

@@ -8,6 +8,7 @@ use super::entries::Flags;
 pub(in crate::state) fn assert_all(queue: &QueueState) {
     let name = &queue.identity.name;
     queue.dedup.assert_invariants();
+    queue.reports.iter().for_each(|it| it.assert_invariants());
     let ledger = queue.ledger();
     let explained = queue.messages() + ledger.departed_total();
     assert_eq!(ledger.arrived, explained, "{name}: {ledger:?}");

@@ -18,6 +18,7 @@ use crate::storage::segments::SegmentRefs;
 /// The work of one slice of [`QueueState::release`]: lanes or slots, pages, and transient bytes.
 const RELEASE_SLOTS: u32 = 16 * 1024;
 const RELEASE_PAGES: u32 = 256;
+const RELEASE_REPORTS: u32 = 2048;
 const RELEASE_BYTES: u64 = 64 << 20;
 
 /// How much of a deleted queue has been released.
@@ -25,6 +26,7 @@ const RELEASE_BYTES: u64 = 64 << 20;
 pub(crate) struct ReleaseCursor {
     page: PageCursor,
     slot: Slot,
+    report: u32,
 }
 
 impl QueueState {
@@ -184,7 +186,8 @@ impl QueueState {
 
     /// The number of contents in the log.
     pub(crate) fn segment_refs(&self) -> u64 {
-        self.messages() - self.transient.len() as u64
+        let values = self.reports.as_ref().map_or(0, |it| it.values());
+        self.messages() - self.transient.len() as u64 + values
     }
 
     /// Releases one slice of the segments and pages of a deleted queue. True when none are left.
@@ -194,6 +197,12 @@ impl QueueState {
         segments: &mut SegmentRefs,
         mut free_page: impl FnMut(PageSlot),
     ) -> bool {
+        if let Some(table) = self.reports.as_mut().filter(|it| it.values() > 0) {
+            let slots = cursor.report..cursor.report.saturating_add(RELEASE_REPORTS);
+            cursor.report = slots.end;
+            slots.for_each(|slot| table.remove(slot, segments));
+            return false;
+        }
         let mut lanes = RELEASE_SLOTS;
         for _ in 0..RELEASE_PAGES {
             let Some(page) = self.take_page(&mut cursor.page, &mut lanes) else {

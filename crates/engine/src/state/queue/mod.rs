@@ -13,6 +13,7 @@ pub(crate) mod location;
 pub(crate) mod mixed;
 pub(super) mod moving;
 pub(crate) mod own_settings;
+pub(crate) mod reports;
 pub(crate) mod schedules;
 pub(crate) mod snapshot;
 mod spilled;
@@ -44,6 +45,7 @@ use self::keys::FairnessKeys;
 use self::ledger::{LedgerChange, LedgerState};
 use self::mixed::MixedPages;
 use self::own_settings::OwnSettings;
+use self::reports::table::ReportTable;
 use self::schedules::{ScheduleChange, Schedules};
 use self::snapshot::Generation;
 use self::spilled::Spilled;
@@ -91,6 +93,8 @@ pub(crate) struct QueueState {
     pub(crate) controls: Option<Box<Controls>>,
     pub(crate) schedules: Option<Box<Schedules>>,
     pub(crate) job_batches: Option<Box<JobBatches>>,
+    /// Covers the dead-letter queue too.
+    pub(crate) reports: Option<Box<ReportTable>>,
     pub(crate) entries: Entries,
     pub(crate) keys: Lazy<FairnessKeys>,
     pub(crate) mixed: Lazy<MixedPages>,
@@ -133,6 +137,7 @@ impl QueueState {
             controls: None,
             schedules: None,
             job_batches: None,
+            reports: None,
             entries: Entries::default(),
             keys: Lazy::new(seed),
             mixed: Lazy::default(),
@@ -401,6 +406,7 @@ impl QueueState {
             + CATALOG_BYTES
             + self.ledger.memory_bytes()
             + self.job_batches.as_ref().map_or(0, |it| it.memory_bytes())
+            + self.reports.as_ref().map_or(0, |it| it.memory_bytes())
             + self.schedules.as_deref().map_or(0, Schedules::memory_bytes)
             + self.controls.as_deref().map_or(0, Controls::memory_bytes)
             + self.copies.tracker_bytes()

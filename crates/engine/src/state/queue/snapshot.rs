@@ -3,7 +3,7 @@
 //! Every entry has a generation bit. A snapshot begins by flipping the engine's generation, which
 //! marks all existing entries as not yet copied. A change copies such an entry first, and a walk
 //! copies the rest. New messages get the new bit, because their records follow in the log.
-//! Schedules, job batches and deduplication keys have such a bit too.
+//! Schedules, job batches, reports and deduplication keys have such a bit too.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ impl Generation {
 }
 
 /// Target size of an `Image` record.
-const RECORD_BYTES: usize = 256 << 10;
+pub(super) const RECORD_BYTES: usize = 256 << 10;
 /// The most pages or lanes in one record.
 const RECORD_PAGES: usize = 1024;
 /// The summary of a mixed page is about as large as this many message images.
@@ -216,6 +216,11 @@ impl QueueState {
     ) -> bool {
         let budget = *left + 1;
         match stage {
+            QueueStage::Reports(from) => {
+                let next = self.snapshot_reports(*from, budget.try_into().unwrap_or(u32::MAX));
+                *left = next.map_or(*left, |_| 0);
+                *stage = next.map_or(QueueStage::JobBatches(0), QueueStage::Reports);
+            }
             QueueStage::JobBatches(from) => *stage = self.snapshot_job_batch(*from, left),
             QueueStage::Schedules(after) => *stage = self.snapshot_schedule(after.take(), left),
             QueueStage::Slots(from) => {
@@ -361,6 +366,8 @@ impl QueueState {
 /// How far a snapshot has come in one queue.
 #[derive(Debug)]
 pub(in crate::state) enum QueueStage {
+    /// The reports from this slot on.
+    Reports(u32),
     /// The job batches from this number on.
     JobBatches(JobBatchNumber),
     /// The schedules after this one.

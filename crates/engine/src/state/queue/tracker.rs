@@ -5,6 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use tanda_model::report::ReportKey;
+
 use super::entries::{Entry, Slot};
 use crate::record::dedup_key::KeyImage;
 use crate::record::job_batch::JobBatchNumber;
@@ -45,7 +47,9 @@ pub(crate) struct CopyTracker {
     pub(crate) schedules: BTreeSet<Arc<str>>,
     /// The same for job batches.
     pub(crate) job_batches: BTreeSet<JobBatchNumber>,
-    /// The most updates and keys that may wait.
+    /// The reports that have changed or were forgotten.
+    pub(crate) reports: BTreeSet<ReportKey>,
+    /// The most updates, keys and reports that may wait.
     changes_max: usize,
     /// Changes were dropped, so the copy must begin again.
     pub(crate) has_overflowed: bool,
@@ -134,6 +138,13 @@ impl CopyTracker {
         }
     }
 
+    #[cold]
+    pub(super) fn on_report(&mut self, key: ReportKey) {
+        if self.reserve() {
+            self.reports.insert(key);
+        }
+    }
+
     fn push(&mut self, update: Update) {
         if self.reserve() {
             self.updates.push_back(update);
@@ -141,7 +152,8 @@ impl CopyTracker {
     }
 
     fn reserve(&mut self) -> bool {
-        self.has_overflowed |= self.updates.len() + self.keys.len() >= self.changes_max;
+        let changes = self.updates.len() + self.keys.len() + self.reports.len();
+        self.has_overflowed |= changes >= self.changes_max;
         !self.has_overflowed
     }
 
@@ -150,6 +162,7 @@ impl CopyTracker {
         (self.positions.len() + self.pages.len() + self.new_slots.len()) * 2 * size_of::<u64>()
             + self.schedules.len() * 2 * size_of::<Arc<str>>()
             + self.job_batches.len() * 2 * size_of::<JobBatchNumber>()
+            + self.reports.len() * 2 * size_of::<ReportKey>()
             + self.updates.capacity() * size_of::<Update>()
             + self.keys.len() * 2 * size_of::<(u128, KeyImage)>()
     }

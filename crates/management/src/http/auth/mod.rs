@@ -322,6 +322,16 @@ fn unauthorized(error: CredentialError, presented: Option<&Presented>) -> Respon
     response
 }
 
+/// An upgraded connection would outlast a logout.
+pub(crate) fn deny_cookie(
+    principal: &Principal,
+    headers: &axum::http::HeaderMap,
+) -> Result<(), &'static str> {
+    let has_login = principal.subject().is_some() || principal.is_token();
+    (!has_login || presented(headers).is_some())
+        .ok_or("an upgrade needs an Authorization header, not a cookie")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

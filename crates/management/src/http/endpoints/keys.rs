@@ -16,6 +16,7 @@ use tanda_model::{
 use tanda_runtime::host::random;
 use tanda_session::secret::Secret;
 
+use crate::admin::Admin;
 use crate::http::access::users::removed;
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
@@ -23,7 +24,7 @@ use crate::http::protocol::{
     Answer, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, bad, no_key, object, text,
 };
 use crate::http::route_table::Routes;
-use crate::http::state::Api;
+use crate::http::state::{Api, ApiState};
 
 const GRANTS_EXPECTED: &str = "grants must be a list of {kind, pattern}";
 
@@ -90,7 +91,8 @@ async fn set_grants(
     let Field::Valid(grants) = object::<PutGrants>(&body)?.grants else {
         return Err(bad(GRANTS_EXPECTED));
     };
-    let grants = grants.into_iter().map(grant).collect::<Result<_, _>>()?;
+    let grants = grants.into_iter().map(|it| grant(&state, it));
+    let grants = grants.collect::<Result<_, _>>()?;
     let outcome = state.client.ask(admin_call::SetAcl { id, grants }).await?;
     let key = outcome.map_err(|error| grants_refused(&error))?;
     auth.audit_success("SetAcl", &key.id.to_string());
@@ -105,7 +107,7 @@ async fn create(
     auth.require_superadmin("CreateApiKey")?;
     let request: CreateKey = object(&body)?;
     let grants = optional(request.grants, GRANTS_EXPECTED)?;
-    let grants = grants.into_iter().map(grant);
+    let grants = grants.into_iter().map(|it| grant(&state, it));
     let grants = grants.collect::<Result<Vec<_>, _>>()?;
     let expires_at = optional(request.expires_at_ms, "expires_at_ms must be a Unix time")?;
     let secret = Secret::of(random::secret().ok_or_else(Problem::busy)?);
@@ -161,16 +163,20 @@ const fn kind(permission: Permission) -> &'static str {
         Permission::Produce => "produce",
         Permission::Consume => "consume",
         Permission::Admin => "admin",
+        Permission::Track => "track",
     }
 }
 
-fn grant(grant: key::Grant) -> Result<Grant, Problem> {
+fn grant(state: &ApiState, grant: key::Grant) -> Result<Grant, Problem> {
     let name = grant.kind;
     let Some(permission) = Permission::ALL.into_iter().find(|it| kind(*it) == name) else {
         return Err(bad(format!(
-            "a grant's kind must be produce, consume or admin, not {name:?}"
+            "a grant's kind must be produce, consume, track or admin, not {name:?}"
         )));
     };
+    if permission == Permission::Track {
+        (state.client).require(tanda_model::Feature::Reports, "the grant `track`")?;
+    }
     let pattern = grant.pattern.into();
     Ok(Grant {
         permission,

@@ -23,6 +23,7 @@ mod permissions;
 mod policies;
 pub(crate) mod queues;
 mod quotas;
+pub(crate) mod reports;
 mod routing;
 mod running;
 mod runtime_config;
@@ -72,6 +73,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     queues::list::routes,
     queues::settings::routes,
     queues::routes,
+    reports::routes,
     running::routes,
     runtime_config::routes,
     schedules::routes,

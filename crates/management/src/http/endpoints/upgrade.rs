@@ -12,6 +12,7 @@ use axum::{
 use hyper::upgrade::OnUpgrade;
 use tanda_api::upgrade::{PATH, Protocol};
 use tanda_model::VhostInfo;
+use tanda_runtime::listen::connection_limit::{ConnectionLimit, Permit};
 use tanda_runtime::{listen::ConnectionSlot, login::users::Authenticated};
 use tanda_session::Actor;
 use tokio::sync::watch;
@@ -75,7 +76,7 @@ async fn upgrade(
     Extension(tls): Extension<OverTls>,
     mut request: Parts,
 ) -> Result<Response, Problem> {
-    check_enabled(&state)?;
+    state.check_upgrades()?;
     let asked = requested(&request.headers).zip(request.extensions.remove::<OnUpgrade>());
     let (protocol, socket) = asked.ok_or_else(|| {
         Problem::new(
@@ -101,17 +102,21 @@ async fn upgrade(
     Ok((StatusCode::SWITCHING_PROTOCOLS, headers, upgrade).into_response())
 }
 
-/// Also guards the WebSocket endpoint.
-pub(in crate::http) fn check_enabled(state: &ApiState) -> Result<(), Problem> {
-    if !state.config.no_http_upgrades {
-        return Ok(());
-    }
-    Err(Problem::new(
-        StatusCode::FORBIDDEN,
-        "upgrades_disabled",
-        "this broker serves no other protocol on its HTTP port, because no_http_upgrades is set",
-        "connect to the protocol's own listener",
-    ))
+/// Counts an HTTP connection against the messaging limit instead of its own.
+///
+/// # Errors
+/// If that limit is reached.
+pub fn transfer(slot: &ConnectionSlot, limit: &Arc<ConnectionLimit>) -> Result<Permit, Problem> {
+    let permit = limit.try_acquire().ok_or_else(|| {
+        Problem::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "connections_max",
+            "the broker has reached its connection limit",
+            "try again later, or raise limits.connections_max",
+        )
+    })?;
+    drop(slot.take_permit());
+    Ok(permit)
 }
 
 fn requested(headers: &HeaderMap) -> Option<Protocol> {
@@ -190,12 +195,7 @@ fn log_in(
     vhost: VhostInfo,
 ) -> Result<SessionLogin, Problem> {
     let (presented, authenticator) = (auth::presented(headers), &state.authenticator);
-    // The connection would outlast a logout.
-    if presented.is_none() && (principal.subject().is_some() || principal.is_token()) {
-        return Err(bad(
-            "an upgrade needs an Authorization header, not a cookie",
-        ));
-    }
+    auth::deny_cookie(&principal, headers).map_err(bad)?;
     let (admitted, actor) = match principal {
         Principal::Caller(caller, _) => {
             let admitted = caller

@@ -2,6 +2,7 @@
 
 pub(crate) mod attention;
 pub(crate) mod broker_history;
+mod link_sweeper;
 mod observer;
 pub(crate) mod queue_history;
 mod sample_copy;
@@ -44,5 +45,6 @@ impl Monitor {
         tasks.spawn(Updater(Arc::clone(self)).run());
         tasks.spawn(Observer::new(Arc::clone(self)).run());
         tasks.spawn(Sampler::new(Arc::clone(self)).run());
+        tasks.spawn(link_sweeper::LinkSweeper::run(Arc::clone(self)));
     }
 }

@@ -71,6 +71,14 @@ impl Problem {
         }
     }
 
+    pub(crate) fn to_error(&self) -> Error {
+        Error {
+            code: self.code.to_owned(),
+            message: self.message.clone(),
+            hint: self.hint.clone(),
+        }
+    }
+
     pub(crate) fn queue_not_found(name: &str) -> Self {
         Self::new(
             StatusCode::NOT_FOUND,
@@ -184,11 +192,7 @@ impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let body = ErrorResponse {
             reason: self.message.clone(),
-            error: Some(Error {
-                code: self.code.to_owned(),
-                message: self.message.clone(),
-                hint: self.hint.clone(),
-            }),
+            error: Some(self.to_error()),
         };
         let mut response = (self.status, Json(body)).into_response();
         response.extensions_mut().insert(self);

@@ -35,7 +35,8 @@ use tokio::{sync::watch, task::JoinSet};
 
 use super::{
     deps::ApiDeps,
-    endpoints::upgrade::{self, SessionEndpoint, SessionUpgrade, UpgradedConnection},
+    endpoints::reports::WatchUpgrade,
+    endpoints::upgrade::{SessionEndpoint, SessionUpgrade, UpgradedConnection, transfer},
     protocol::{
         Peer, Problem,
         activity::{Activity, RequestBody, ResponseBody, Reuse},
@@ -121,7 +122,7 @@ impl HttpService {
             && request.uri().path() == endpoint.path()
         {
             let (slot, stop) = (Arc::clone(&conn.slot), self.state.stop.clone());
-            let enabled = upgrade::check_enabled(&self.state);
+            let enabled = self.state.check_upgrades();
             return match enabled.and_then(|()| endpoint.handshake(&mut request, slot, stop)) {
                 Err(problem) => problem.into_response(),
                 Ok((response, upgraded)) => {
@@ -154,6 +155,15 @@ impl HttpService {
                 .accept(upgrade, Arc::clone(&conn.slot), self.state.stop.clone())
             {
                 Ok(upgraded) => *conn.upgraded.lock() = Some(upgraded),
+                Err(problem) => response = problem.into_response(),
+            }
+        }
+        if let Some(upgrade) = response.extensions_mut().remove::<WatchUpgrade>() {
+            match transfer(&conn.slot, &self.state.messaging_limit) {
+                Ok(permit) => {
+                    let served = upgrade.serve(Arc::clone(&self.state));
+                    *conn.upgraded.lock() = Some(Box::pin(async { (served.await, permit).0 }));
+                }
                 Err(problem) => response = problem.into_response(),
             }
         }

@@ -4,12 +4,14 @@ pub(crate) mod body_budget;
 pub(crate) mod browse;
 mod concurrency;
 pub(crate) mod refresh;
+pub(crate) mod report_feeds;
 pub(crate) mod sessions;
 pub(crate) mod task_kind;
 pub(crate) mod tasks;
 
 use std::{ops::Deref, sync::Arc};
 
+use axum::http::StatusCode;
 use tanda_runtime::{
     config::Behaviour,
     shard::{ShardStatus, compaction::NodeCompaction},
@@ -19,6 +21,7 @@ use tokio::sync::{Mutex, watch};
 use self::{
     body_budget::BodyBudget,
     concurrency::{Browsing, ListLimit, ScanLimiter, VhostRequests},
+    report_feeds::ReportFeeds,
     sessions::Sessions,
 };
 use super::{
@@ -44,6 +47,7 @@ pub(crate) struct ApiState {
     pub(crate) bound_key_counter_history: Arc<Mutex<CounterHistory>>,
     pub(crate) connection_lists: ListLimit,
     pub(crate) monitor: Arc<Monitor>,
+    pub(crate) report_feeds: Arc<ReportFeeds>,
 }
 
 impl ApiState {
@@ -55,6 +59,7 @@ impl ApiState {
             monitor: Arc::new(Monitor::new(Arc::clone(&deps))),
             compaction: NodeCompaction::new(deps.node.clone()),
             bodies: BodyBudget::new(deps.config.memory_limit.0),
+            report_feeds: ReportFeeds::new(&deps.client),
             deps,
             browsing: Browsing::default(),
             vhost_requests: VhostRequests::default(),
@@ -64,6 +69,18 @@ impl ApiState {
             bound_key_counter_history: Arc::default(),
             connection_lists: ListLimit::default(),
         }
+    }
+
+    pub(crate) fn check_upgrades(&self) -> Result<(), Problem> {
+        (!self.config.no_http_upgrades).ok_or_else(|| {
+            Problem::new(
+                StatusCode::FORBIDDEN,
+                "upgrades_disabled",
+                "this broker serves no other protocol on its HTTP port, because no_http_upgrades \
+                 is set",
+                "connect to the protocol's own listener",
+            )
+        })
     }
 
     pub(crate) async fn status(&self) -> Result<ShardStatus, Problem> {

@@ -8,6 +8,7 @@ pub(crate) mod consumers;
 pub(crate) mod dead_letter_target;
 pub(crate) mod job_batches;
 pub(crate) mod nodes;
+pub(crate) mod outcome;
 pub(crate) mod overrides;
 pub(crate) mod queue_json;
 pub(crate) mod queue_lists;

@@ -7,6 +7,7 @@ use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::leader::store::dedup_keys::DedupKeys;
 use crate::leader::store::job_batches::JobBatchLog;
+use crate::leader::store::reports::ReportLog;
 use crate::leader::store::schedules::ScheduleLog;
 use crate::record::{Kind, begin, put_positions};
 use crate::state::messages::MessageChange;
@@ -18,6 +19,7 @@ use crate::state::queue::ledger::LedgerChange;
 const SLICE: u32 = 4096;
 const SCHEDULES_PER_SLICE: usize = 256;
 const JOB_BATCHES_PER_SLICE: usize = 1024;
+const REPORTS_PER_SLICE: u32 = 1024;
 /// The delay after an unreadable page.
 const RETRY_MS: u64 = 1_000;
 
@@ -26,6 +28,7 @@ const RETRY_MS: u64 = 1_000;
 pub(crate) struct Discarder {
     queue: QueueId,
     slot: Slot,
+    report: u32,
     page: PageCursor,
     next_at: Millis,
 }
@@ -80,6 +83,15 @@ impl Discarder {
         let numbers: Vec<_> = job_batches.map(|(number, _)| number).collect();
         if !numbers.is_empty() {
             JobBatchLog::new(store, index).forget(cx, numbers);
+            return false;
+        }
+        if let Some(table) = &store.queue(index).reports
+            && self.report < table.slots()
+        {
+            let slots = self.report..self.report.saturating_add(REPORTS_PER_SLICE);
+            self.report = slots.end;
+            let keys = slots.filter_map(|it| Some(table.at(it)?.key)).collect();
+            ReportLog::new(&mut store.changing(index), index).forget(cx, keys);
             return false;
         }
         let (queue, mut lanes) = (store.queue(index), SLICE);

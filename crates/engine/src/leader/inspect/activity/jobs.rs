@@ -41,7 +41,7 @@ impl JobEnd {
     #[inline]
     pub(crate) const fn of(settlement: Settlement) -> Option<Self> {
         match settlement {
-            Settlement::Ack => Some(Self::Completed),
+            Settlement::Ack | Settlement::Complete { .. } => Some(Self::Completed),
             Settlement::Postpone { .. } => Some(Self::Deferred),
             Settlement::Fail { .. }
             | Settlement::Nack { .. }
@@ -53,6 +53,7 @@ impl JobEnd {
             | Settlement::Unsent { .. }
             | Settlement::Oversized { .. }
             | Settlement::Extend { .. }
+            | Settlement::Progress { .. }
             | Settlement::Refused(_) => None,
         }
     }

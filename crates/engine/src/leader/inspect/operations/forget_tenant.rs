@@ -1,17 +1,19 @@
 //! Forgets the history and times of a fairness key, its ended job batches, and the deduplication
-//! keys of its finished messages.
+//! keys and reports of its finished messages.
 
 use core::ops::Range;
 
 use tanda_model::AdminReply;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::{ForgetTenant, Forgotten, Reply};
+use tanda_model::report::ReportKey;
 
 use crate::leader::context::Cx;
 use crate::leader::inspect::activity::Activity;
 use crate::leader::store::QueueStore;
 use crate::leader::store::dedup_keys::DedupKeys;
 use crate::leader::store::job_batches::JobBatchLog;
+use crate::leader::store::reports::ReportLog;
 use crate::record::job_batch::JobBatchNumber;
 use crate::state::queue::dedup::window_end;
 
@@ -26,6 +28,7 @@ const HASHED_BYTES_MAX: usize = 256 << 10;
 pub(crate) struct Forgetting {
     request: ForgetTenant,
     key_slots: Range<usize>,
+    report_slots: Range<u32>,
     job_batches: Range<JobBatchNumber>,
     histories_left: usize,
     counts: Forgotten,
@@ -39,6 +42,7 @@ impl Forgetting {
             .messages_of(queue.identity().id, &request.fairness_key);
         Self {
             key_slots: 0..queue.dedup.slots(),
+            report_slots: 0..queue.reports.as_ref().map_or(0, |it| it.slots()),
             job_batches: 0..queue.next_position(),
             histories_left: if request.dry_run { 0 } else { histories },
             counts: Forgotten {
@@ -56,7 +60,10 @@ impl Forgetting {
         store: &mut QueueStore,
         index: QueueIndex,
     ) -> Option<AdminReply> {
-        self.forget_keys(cx, store, index);
+        self.forget_reports(cx, store, index);
+        if self.report_slots.is_empty() {
+            self.forget_keys(cx, store, index);
+        }
         self.forget_job_batches(cx, store, index);
         let count = self.histories_left.min(SLICE_ITEMS);
         self.histories_left -= count;
@@ -64,8 +71,10 @@ impl Forgetting {
         parts
             .histories
             .forget(parts.queue.identity().id, &self.request.fairness_key, count);
-        let is_done =
-            self.key_slots.is_empty() && self.job_batches.is_empty() && self.histories_left == 0;
+        let is_done = self.report_slots.is_empty()
+            && self.key_slots.is_empty()
+            && self.job_batches.is_empty()
+            && self.histories_left == 0;
         if is_done && !self.request.dry_run {
             Activity::forget_key(parts.queue, &self.request.fairness_key);
         }
@@ -101,6 +110,23 @@ impl Forgetting {
                     it.jobs.removed += core::mem::take(&mut it.jobs.failed);
                 });
             }
+        }
+    }
+
+    fn forget_reports(&mut self, cx: &mut Cx<'_>, store: &mut QueueStore, index: QueueIndex) {
+        let queue = store.queue(index);
+        let window_ms = queue.settings().dedup_window_ms;
+        let slots = self.report_slots.by_ref().take(SLICE_ITEMS);
+        let keys = Vec::from_iter(slots.filter_map(|slot| {
+            let table = queue.reports.as_ref()?;
+            let row = table.at(slot).filter(|it| !it.is_held)?;
+            (**table.accounts.tenant(row.account) == *self.request.fairness_key).then_some(row.key)
+        }));
+        // A job counts once, although it may have a deduplication key too.
+        let has_key = |it: &&ReportKey| queue.dedup.find_unexpired(it.0, window_ms, cx.now);
+        self.counts.keys += keys.iter().filter(|it| has_key(it).is_none()).count() as u64;
+        if !self.request.dry_run {
+            ReportLog::new(store, index).forget(cx, keys);
         }
     }
 

@@ -13,6 +13,7 @@ mod purge;
 pub(crate) mod redrive;
 mod relayed;
 mod removal;
+pub(crate) mod reports;
 mod restore;
 mod scan;
 mod search;
@@ -26,6 +27,7 @@ use tanda_model::dead_letter::relay::LetterBatch;
 use tanda_model::manage::browse::BrowseError;
 use tanda_model::manage::import::RestoreError;
 use tanda_model::manage::messages::MessageError;
+use tanda_model::manage::reports::{Reply, ReportError};
 use tanda_model::manage::{browse, import, messages};
 use tanda_model::{
     AdminReply, QueueId, QueueInfo, QueueNotFound, QueueSummary, ReplyTo, ThrottleNotFound,
@@ -40,6 +42,7 @@ use self::message::{MessageActions, MessageOperation};
 use self::peek::Peeking;
 use self::purge::{Purge, Purger};
 use self::removal::Removing;
+use self::reports::Reading;
 use self::restore::{Finding, Restoring};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
@@ -77,6 +80,7 @@ pub(crate) enum Work {
     ForgetTenant(Box<Forgetting>),
     Restore(Box<Restoring>),
     Find(Box<Finding>),
+    Reports(Box<Reading>),
     Stats(FairnessKeyWalk),
     List(QueueWalk<QueueSummary>),
     ListOf(QueueWalk<QueueInfo>),
@@ -144,6 +148,9 @@ impl OperationRunner<'_> {
             (Work::ForgetTenant(work), Some(index)) => work.slice(cx, self.core, index),
             (Work::Restore(work), Some(index)) => work.slice(cx, self.core, self.inbound, index),
             (Work::Find(work), Some(_)) => work.slice(cx, self.core),
+            (Work::Reports(work), Some(index)) => {
+                work.slice(cx, self.core, (index, operation.reply))
+            }
             (Work::Stats(walk), Some(index)) => self.inspector().stats_slice(index, walk),
         })
     }
@@ -181,6 +188,7 @@ impl Operation {
                 import::Reply::RestoreMessages(Err(error)).into()
             }
             Work::Find(_) => import::Reply::FindMessages(Err(BrowseError::NotFound)).into(),
+            Work::Reports(_) => Reply::ShowReports(Err(ReportError::QueueNotFound)).into(),
             Work::Explain(_) => AdminReply::Explained(Err(QueueNotFound)),
             Work::Stats(_) => AdminReply::Stats(Err(QueueNotFound)),
             Work::List(_) => AdminReply::Queues(Vec::new()),

@@ -3,6 +3,8 @@
 pub(crate) mod awaited;
 pub(crate) mod turns;
 
+use core::num::NonZeroU32;
+
 use tanda_model::cluster::attach::RemainingGrace;
 use tanda_model::settings::QueueDefinition;
 use tanda_model::settings::QueueSettings;
@@ -26,9 +28,9 @@ pub(crate) struct QueueConsumers {
     /// The consumers of detached connections.
     awaited: Option<Box<Awaited>>,
     /// The exclusive consumer.
-    exclusive: Option<u32>,
+    exclusive: Sole,
     /// The single active consumer; it remains active until its messages are settled.
-    active: Option<u32>,
+    active: Sole,
     /// The previous active consumer left timed leases, which must end before the next is activated.
     awaits_handover: bool,
     /// The owning connection of an exclusive queue. Boxed because few queues have one.
@@ -36,6 +38,24 @@ pub(crate) struct QueueConsumers {
     /// Ended consumers whose messages are still being requeued. Delivery pauses meanwhile to
     /// preserve order.
     returning: u32,
+}
+
+/// An optional consumer in four bytes, which keeps a queue within its size class.
+#[derive(Clone, Copy, Debug, Default)]
+struct Sole(Option<NonZeroU32>);
+
+impl Sole {
+    const fn of(consumer: u32) -> Self {
+        Self(NonZeroU32::new(!consumer))
+    }
+
+    fn get(self) -> Option<u32> {
+        self.0.map(|it| !it.get())
+    }
+
+    fn remove(&mut self, consumer: u32) {
+        self.0.take_if(|it| it.get() == !consumer);
+    }
 }
 
 part!(Vec<u32>);
@@ -50,17 +70,17 @@ impl QueueConsumers {
         &self.cancelled
     }
 
-    pub(crate) const fn exclusive(&self) -> Option<u32> {
-        self.exclusive
+    pub(crate) fn exclusive(&self) -> Option<u32> {
+        self.exclusive.get()
     }
 
-    pub(crate) const fn active(&self) -> Option<u32> {
-        self.active
+    pub(crate) fn active(&self) -> Option<u32> {
+        self.active.get()
     }
 
     /// The exclusive or single active consumer.
     pub(crate) fn sole(&self) -> Option<u32> {
-        self.exclusive.or(self.active)
+        self.exclusive().or(self.active())
     }
 
     pub(crate) const fn awaits_handover(&self) -> bool {
@@ -80,7 +100,7 @@ impl QueueConsumers {
 
     /// Whether the consumer is eligible under the single active consumer rule.
     pub(crate) fn may_serve(&self, settings: &QueueSettings, consumer: u32) -> bool {
-        !settings.single_active_consumer || self.active == Some(consumer)
+        !settings.single_active_consumer || self.active() == Some(consumer)
     }
 
     /// Adds a subscription at this index of [`Self::live`].
@@ -88,7 +108,7 @@ impl QueueConsumers {
         self.live.insert(at, consumer);
         self.set_redeclared(false);
         if spec.exclusive {
-            self.exclusive = Some(consumer);
+            self.exclusive = Sole::of(consumer);
         }
     }
 
@@ -105,11 +125,11 @@ impl QueueConsumers {
         if let Some(at) = self.live.iter().position(|other| *other == consumer) {
             self.live.remove(at);
         }
-        self.exclusive.take_if(|other| *other == consumer);
+        self.exclusive.remove(consumer);
     }
 
     pub(crate) fn forget(&mut self, consumer: u32) {
-        self.active.take_if(|other| *other == consumer);
+        self.active.remove(consumer);
         if let Some(at) = self.cancelled.iter().position(|other| *other == consumer) {
             self.cancelled.swap_remove(at);
         }
@@ -122,21 +142,21 @@ impl QueueConsumers {
     }
 
     pub(crate) const fn activate(&mut self, consumer: u32) {
-        self.active = Some(consumer);
+        self.active = Sole::of(consumer);
     }
 
     pub(crate) const fn deactivate(&mut self) {
-        (self.active, self.awaits_handover) = (None, false);
+        (self.active, self.awaits_handover) = (Sole(None), false);
     }
 
     /// Whether the place of the single active consumer is free.
     pub(crate) fn may_activate(&self) -> bool {
-        self.active.is_none() && !self.awaits_handover && self.awaited_sole().is_none()
+        self.active().is_none() && !self.awaits_handover && self.awaited_sole().is_none()
     }
 
     /// Call when a consumer ends whose timed leases remain.
     pub(crate) fn begin_handover(&mut self, consumer: u32) {
-        self.awaits_handover |= self.active == Some(consumer) && self.awaited_sole().is_none();
+        self.awaits_handover |= self.active() == Some(consumer) && self.awaited_sole().is_none();
     }
 
     /// Call when the queue has no lease.

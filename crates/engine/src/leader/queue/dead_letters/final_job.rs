@@ -1,9 +1,10 @@
 //! Builds the letter that carries the final job of a batch.
 
+use tanda_model::content::with_header;
 use tanda_model::manage::job_batches::{FINAL_JOB_HEADERS, FinalJob};
 use tanda_model::schedule::FAIRNESS_HEADER;
 use tanda_model::{Content, DeadLetterReason, Envelope, Form, MessageId};
-use tanda_wire::amqp::{Properties, PropertyValues, ShortStr, Table, TableWriter, Value};
+use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
 
 use crate::leader::queue::Queue;
 use crate::record::job_batch::{JobBatch, JobBatchNumber};
@@ -39,31 +40,12 @@ pub(crate) fn final_job(queue: &QueueState, number: JobBatchNumber) -> Option<Or
 
 /// Names the tenant in the header that the queue reads, because a consumer that retries by
 /// publishing the headers again must keep the tenant.
-pub(crate) fn with_tenant_header(queue: &Queue, content: &[u8], key: &str) -> Vec<u8> {
-    let name = queue
-        .settings()
-        .fairness_key
-        .as_deref()
-        .unwrap_or(FAIRNESS_HEADER);
-    let parts = Content::new(Form::Amqp, content);
-    let needs_header = !key.is_empty() && parts.header(name.as_bytes()).is_none();
-    let properties = Properties::decode(parts.properties())
-        .ok()
-        .filter(|_| needs_header);
-    let (Some(properties), Ok(payload)) = (properties, parts.payload()) else {
-        return content.to_vec();
-    };
-    let mut headers = properties
-        .headers()
-        .map(|it| it.as_bytes().to_vec())
-        .unwrap_or_default();
-    TableWriter::new(&mut headers).value(ShortStr::clip(name), &Value::text(key));
-    encode(
-        parts.routing_key(),
-        properties.content_type(),
-        &headers,
-        payload,
-    )
+pub(crate) fn with_tenant_header(queue: &Queue, content: Content<'_>, key: &str) -> Vec<u8> {
+    let name = queue.settings().fairness_key.as_deref();
+    match key {
+        "" => content.without_attributes().to_vec(),
+        _ => with_header(content, name.unwrap_or(FAIRNESS_HEADER), key),
+    }
 }
 
 pub(crate) fn content(queue: &str, batch: &JobBatch, job: &FinalJob) -> Vec<u8> {

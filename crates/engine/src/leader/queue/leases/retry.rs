@@ -30,6 +30,7 @@ impl RetryRules<'_> {
             }
             Settlement::Nack { requeue: false } => Settlement::Reject,
             Settlement::Release if self.counts_attempts() => Settlement::Requeue,
+            it @ (Settlement::Complete { .. } | Settlement::Progress { .. }) => it.without_value(),
             other @ (Settlement::Ack
             | Settlement::Fail { .. }
             | Settlement::Requeue

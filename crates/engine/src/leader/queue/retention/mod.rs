@@ -2,4 +2,5 @@
 
 pub(crate) mod expiry;
 pub(crate) mod limits;
+pub(crate) mod reports;
 pub(crate) mod reservations;

@@ -38,7 +38,7 @@ impl<'a> Outcome<'a> {
     pub(crate) fn of(settlement: Settlement, data: &'a [u8]) -> Option<Self> {
         let error = settlement.error(data);
         match settlement {
-            Settlement::Ack => Some(Self::Acked),
+            Settlement::Ack | Settlement::Complete { .. } => Some(Self::Acked),
             Settlement::Fail { .. } | Settlement::Nack { .. } | Settlement::RejectAndRequeue => {
                 Some(Self::Failed { error })
             }
@@ -54,6 +54,7 @@ impl<'a> Outcome<'a> {
             | Settlement::Reject
             | Settlement::Abandon { .. }
             | Settlement::Extend { .. }
+            | Settlement::Progress { .. }
             | Settlement::Refused(_) => None,
         }
     }

@@ -84,7 +84,7 @@ impl TryFrom<String> for Original {
     }
 }
 
-fn final_job(mut fields: Entry) -> Result<FinalJob, String> {
+pub(super) fn final_job(mut fields: Entry) -> Result<FinalJob, String> {
     let headers = fields.object("headers")?.into_iter().map(header);
     let job = FinalJob {
         queue: fields.text("queue")?,

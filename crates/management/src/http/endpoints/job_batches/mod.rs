@@ -1,8 +1,10 @@
 //! Shows, closes and cancels the job batches of a queue.
 
 mod closing;
+mod continuation;
 mod cursor;
 mod duplicates;
+mod leased;
 mod request;
 mod stored_final_job;
 mod target;
@@ -37,6 +39,7 @@ pub(super) fn routes(routes: &mut Routes) {
         "/api/tanda/queues/{name}",
         "/api/tanda/vhosts/{vhost}/queues/{name}",
     ] {
+        continuation::routes(routes, queue);
         let summary = "Show the header that names a job's batch";
         routes.get(&format!("{queue}/batch-header"), summary, header);
         routes

@@ -24,12 +24,12 @@ use crate::settings::effective_value;
 
 #[derive(Deserialize)]
 pub(super) struct JobBatchPath {
-    vhost: Option<String>,
+    pub(super) vhost: Option<String>,
     #[serde(rename = "name")]
-    queue: String,
+    pub(super) queue: String,
     /// Empty in the paths about a whole queue.
     #[serde(default)]
-    batch: String,
+    pub(super) batch: String,
 }
 
 #[derive(Clone, Copy)]
@@ -136,8 +136,14 @@ impl<'a> Target<'a> {
         Ok(value.and_then(|it| Some(it.to_key()?.pop()?.name)))
     }
 
-    /// Checks the job's queue, which can be in another group, and counts the job as a publish.
+    /// Also counts the job as a publish.
     pub(super) async fn admit_final_job(&self, job: &FinalJob) -> Result<(), Problem> {
+        self.check_final_job(job).await?;
+        self.scope.charge_publish(self.state)
+    }
+
+    /// Checks the job's queue, which can be in another group.
+    pub(super) async fn check_final_job(&self, job: &FinalJob) -> Result<(), Problem> {
         let queue = &job.queue;
         if self.settings_of(queue).await?.is_none() {
             return Err(Problem::new(
@@ -167,7 +173,7 @@ impl<'a> Target<'a> {
                 "the batch stays open, so close it again",
             ));
         }
-        self.scope.charge_publish(self.state)
+        Ok(())
     }
 
     /// `None` if the virtual host has no such queue.
@@ -187,7 +193,7 @@ impl<'a> Target<'a> {
         outcome.map_err(|error| self.problem(error))
     }
 
-    fn problem(&self, error: JobBatchError) -> Problem {
+    pub(super) fn problem(&self, error: JobBatchError) -> Problem {
         let JobBatchRef { queue, name, .. } = &self.batch;
         let owner = match self.batch.fairness_key.as_str() {
             "" => "without a tenant".to_owned(),

@@ -45,6 +45,7 @@ const fn remedy(kind: StateKind) -> &'static str {
     match kind {
         StateKind::Messages => "Start more consumers",
         StateKind::DedupKeys => "Shorten dedup-window",
+        StateKind::Reports => "Lower result-retention or max-results",
         StateKind::JobBatches => "Close or cancel the open batches, lower batch-retention",
         StateKind::EmptyQueues
         | StateKind::Routes

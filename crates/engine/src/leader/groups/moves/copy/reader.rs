@@ -13,6 +13,7 @@ use crate::record::control::ControlRecord;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
 use crate::record::job_batch::JobBatchRecord;
 use crate::record::page::{PageWritten, encode_weights};
+use crate::record::report::ReportRecord;
 use crate::state::queue::entries::Slot;
 use crate::state::queue::keys::PageCursor;
 use crate::state::queue::mixed;
@@ -41,7 +42,8 @@ pub(super) struct Walk {
     /// The page whose contents are being fetched. The walk does not wait for it a second time,
     /// because a small cache might never hold both.
     fetched_page: Option<u64>,
-    /// The slots of deduplication keys and of messages that remain.
+    /// The slots of deduplication keys, reports and messages that remain.
+    reports: core::ops::Range<u32>,
     keys: core::ops::Range<usize>,
     slots: core::ops::Range<Slot>,
     /// The unsent records of receipts and redrives. They are read once the queue is frozen.
@@ -52,6 +54,7 @@ impl Walk {
     pub(super) fn new(queue: &Queue) -> Self {
         Self {
             keys: 0..queue.dedup.slots(),
+            reports: 0..queue.reports.as_ref().map_or(0, |it| it.slots()),
             slots: 0..queue.entries.slots(),
             ..Self::default()
         }
@@ -72,9 +75,14 @@ impl Walk {
         let job_batches = queue.job_batches();
         let job_batch_bytes =
             job_batches.memory_bytes() as u64 / job_batches.counts().total().max(1);
+        let report_bytes = queue.reports.as_ref().map_or(0, |it| {
+            let bytes = it.accounts.ended().bytes + it.accounts.pinned().bytes;
+            MESSAGE_COST + bytes / it.len().max(1) as u64
+        });
         (queue.messages() - tracker.messages) * MESSAGE_COST
             + tracker.job_batches.len() as u64 * job_batch_bytes
             + (tracker.schedules.len() * schedule_bytes) as u64
+            + (self.reports.len() + tracker.reports.len()) as u64 * report_bytes
             + (queue.bytes() - tracker.bytes)
             + (self.keys.len() + tracker.keys.len()) as u64 * KEY_COST
             + tracker.updates.len() as u64 * UPDATE_COST
@@ -193,6 +201,7 @@ impl QueueReader<'_> {
         self.read_controls(cx.now);
         self.read_schedules();
         self.read_keys(cx.now);
+        self.read_reports(cx)?;
         self.read_pages(cx)?;
         self.read_slots(cx)?;
         self.read_job_batches(cx.now);
@@ -293,6 +302,58 @@ impl QueueReader<'_> {
             finish_counted(&mut record, count);
             self.chunk.push(record);
         }
+    }
+
+    fn read_reports(&mut self, cx: &mut Cx<'_>) -> Option<()> {
+        let (table, mut forgotten) = (self.queue.reports.as_deref(), Vec::new());
+        let (mut record, mut bytes) = (Vec::new(), Vec::new());
+        while self.chunk.has_room() && record.len() < RECORD_BYTES {
+            let changed = self.tracker.reports.first().copied();
+            let row = match changed {
+                Some(key) => self.queue.report(key),
+                None if self.walk.reports.is_empty() => break,
+                None => table.and_then(|it| it.at(self.walk.reports.start)),
+            };
+            if let Some((table, row)) = table.zip(row) {
+                let mut image = table.image(row);
+                if let Some(value) = row.value {
+                    let later = self.walk.reports.clone().take(CONTENTS_AHEAD);
+                    let later = later.filter_map(|it| table.at(it).filter(|it| it.len > 0));
+                    let later = later.map(|it| Read::Content(it.at, it.len));
+                    if !self.chunk.fetch(cx, Read::Content(row.at, row.len), later) {
+                        break;
+                    }
+                    bytes.clear();
+                    let read = cx.journal.read_content(row.at, row.len, &mut bytes);
+                    image = read.is_read().then(|| image.with_value(value, &bytes))?;
+                }
+                if record.is_empty() {
+                    ReportRecord::begin_set(&mut record, self.id(), cx.now);
+                }
+                image.encode(&mut record);
+                self.chunk.charge(MESSAGE_COST + u64::from(row.len));
+            } else {
+                forgotten.extend(changed);
+                self.chunk
+                    .charge(changed.map_or(VISIT_COST, |_| UPDATE_COST));
+            }
+            if self.tracker.reports.pop_first().is_none() {
+                self.walk.reports.next();
+            }
+        }
+        if !forgotten.is_empty() {
+            let record = ReportRecord::Forgotten(forgotten).to_bytes(self.id(), cx.now);
+            self.chunk.push(record);
+        }
+        match record.len() {
+            0 => {}
+            ..RECORD_BYTES => self.chunk.push(record),
+            _ => {
+                self.chunk.push(record);
+                self.read_reports(cx)?;
+            }
+        }
+        Some(())
     }
 
     /// New pages go first, because the target may hold their messages in memory.

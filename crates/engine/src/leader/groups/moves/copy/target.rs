@@ -15,11 +15,13 @@ use crate::leader::groups::moves::import::{Importer, decode_queue, shift_due};
 use crate::leader::store::QueueStore;
 use crate::leader::store::accounting::Accounting;
 use crate::leader::store::job_batches::JobBatchLog;
+use crate::leader::store::reports::ReportLog;
 use crate::leader::store::schedules::ScheduleLog;
 use crate::record::job_batch::JobBatchRecord;
 use crate::record::page::{PageWritten, PagedLane};
 use crate::record::reader::{Header, Reader};
 use crate::record::relay::RelayRecord;
+use crate::record::report::ReportRecord;
 use crate::record::{Kind, ledger, schedule};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
@@ -172,6 +174,14 @@ impl ChunkWriter<'_> {
                     job_batch.active_at = job_batch.active_at.after_ms(ahead_ms);
                 }
                 JobBatchLog::new(self.store, index).write(cx, &record);
+            }
+            Kind::Report => {
+                let mut record = ReportRecord::decode(reader).ok()?;
+                if let ReportRecord::Set(images) = &mut record {
+                    (images.iter_mut())
+                        .for_each(|it| it.row.since = it.row.since.after_ms(ahead_ms));
+                }
+                ReportLog::new(self.store, index).write_record(cx, &record);
             }
             Kind::Ledger => {
                 let counts = ledger::decode(reader).ok()?;

@@ -5,7 +5,6 @@ mod named;
 mod named_in_queue;
 pub(super) mod of_tenant;
 mod options;
-mod outcome;
 mod search;
 
 use std::collections::BTreeSet;
@@ -36,7 +35,7 @@ use crate::http::protocol::Problem;
 use crate::http::queries::require_held_keys;
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
-use crate::http::views::clients::Clients;
+use crate::http::views::{clients::Clients, outcome};
 
 type Details = Result<(Missing, Json<MessageDetails>), Problem>;
 

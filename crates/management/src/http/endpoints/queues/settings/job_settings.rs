@@ -3,7 +3,7 @@
 use axum::extract::Path;
 use tanda_api::settings::JobSettings;
 use tanda_model::{
-    KeyKind, KeyPart,
+    Feature, KeyKind, KeyPart,
     settings::{Setting, SettingValue},
 };
 use tanda_session::login::Permission;
@@ -54,6 +54,7 @@ pub(super) async fn show(
     Ok(Json(JobSettings {
         max_attempts: number(Setting::MaxAttempts).filter(|it| *it < u32::MAX),
         has_default_attempts,
+        has_reports: Feature::Reports.is_in(state.client.cluster_version()),
         priority_header: header(Setting::PriorityHeader)
             .filter(|_| number(Setting::MaxPriority) != Some(0)),
         ttl_header: header(Setting::TtlHeader),

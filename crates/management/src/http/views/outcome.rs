@@ -8,7 +8,7 @@ const UNRECORDED: (Kind, &str) = (
     "it left before the upgrade to a release that records outcomes",
 );
 
-pub(super) fn describe(outcome: KeyOutcome) -> MessageOutcome {
+pub(crate) fn describe(outcome: KeyOutcome) -> MessageOutcome {
     let (kind, summary) = outcome.reason().map_or(UNRECORDED, meaning);
     // An ack in the dead-letter queue does not mean that the job has succeeded.
     let (kind, summary) = match outcome.from_dead_letter_queue {
@@ -27,7 +27,7 @@ pub(super) fn describe(outcome: KeyOutcome) -> MessageOutcome {
     }
 }
 
-const fn meaning(reason: Reason) -> (Kind, &'static str) {
+pub(crate) const fn meaning(reason: Reason) -> (Kind, &'static str) {
     const REJECTED: &str = "it was rejected or had used up its attempts";
     const EXPIRED: &str = "its TTL had passed";
     const OVERFLOW: &str = "the queue was full";

@@ -1,0 +1,67 @@
+//! Decides whether a new message gets a report.
+
+use tanda_model::report::{ON_DEAD_LETTER_HEADER, ReportKey, TRACK_HEADER};
+use tanda_model::{Content, EngineConfig, Feature, Form, MessageId};
+
+use crate::leader::queue::Queue;
+use crate::leader::queue::incoming::{Incoming, Origin};
+use crate::record::report::{Role, Tracking};
+
+/// Whether the message may have one of the headers.
+#[inline(always)]
+pub(super) fn may_be_tracked(queue: &Queue, new: &Incoming<'_>) -> bool {
+    let content = Content::new(new.form, new.content);
+    let has_header = match new.form {
+        Form::Fila => (content.headers()).any(|(name, _)| {
+            *name == *TRACK_HEADER.as_bytes() || *name == *ON_DEAD_LETTER_HEADER.as_bytes()
+        }),
+        // A client of these protocols pays for the search only in a queue of named jobs.
+        Form::Amqp | Form::Fire => {
+            new.origin.is_letter() || queue.settings().type_header.is_some() || !new.is_confirmed
+        }
+    };
+    has_header || queue.reports.is_some() && !new.idempotency_key.is_empty()
+}
+
+/// `dedup` is the message's deduplication key.
+#[inline(never)]
+pub(super) fn tracking(
+    queue: &Queue,
+    config: &EngineConfig,
+    new: &Incoming<'_>,
+    (id, dedup): (MessageId, Option<u128>),
+) -> Option<Tracking> {
+    // A dead letter still has the headers of the job that has failed.
+    let is_job = !matches!(new.origin, Origin::Letter) && !queue.is_dead_letter();
+    // A backup would keep the report of a transient message, but not the message.
+    let is_kept = !new.is_transient_in(queue) || queue.is_transient() || config.is_replicated;
+    if !is_job || !is_kept || !config.supports(Feature::Reports) {
+        return None;
+    }
+    let content = Content::new(new.form, new.content);
+    let notifies = content.rare_header(ON_DEAD_LETTER_HEADER).is_some();
+    // A later job with the same key replaces the report, even if it is not tracked itself.
+    let replaced = || {
+        dedup
+            .map(ReportKey)
+            .filter(|it| queue.report(*it).is_some())
+    };
+    let key = content.rare_header(TRACK_HEADER);
+    let (key, role) = match key.map(|it| ReportKey::of(&it)).or_else(replaced) {
+        Some(key) if is_part(queue, key) => (key, Role::Part),
+        Some(key) => (key, Role::Job),
+        None => notifies.then(|| (ReportKey::of_message(id, 0), Role::Untracked))?,
+    };
+    Some(Tracking {
+        key,
+        role,
+        notifies,
+    })
+}
+
+fn is_part(queue: &Queue, key: ReportKey) -> bool {
+    let batch = key.batch();
+    let link = queue.reports.as_ref().and_then(|it| it.link(batch));
+    link.is_some_and(|it| key < batch.part(it.parts))
+        && queue.report(batch).is_some_and(|it| it.is_pinned)
+}
