@@ -1,3 +1,4 @@
+use tanda_model::report::ReportKey;
 use tanda_model::{Form, Lsn, MessageId, PageSlot};
 
 use super::classified::{
@@ -8,6 +9,7 @@ use super::image::{Image, ImageContent, begin_counted, finish_counted};
 use super::job_batch::Joining;
 use super::page::{PagedLane, decode_pages, encode_page_loaded, encode_pages};
 use super::reader::Header;
+use super::report::{Role, Tracking};
 use super::stored::{StoredAt, StoredHead, StoredMessage};
 use super::*;
 use crate::SegmentUse;
@@ -139,6 +141,11 @@ fn truncated_records_are_errors() {
         body_len: Some(7),
         is_spilled: true,
         job_batch: Some(Joining::New("doc")),
+        report: Some(Tracking {
+            key: ReportKey(6),
+            role: Role::Part,
+            notifies: true,
+        }),
         len: 17,
     };
     let here = first.encode(&mut out, [b"content", b"attributes"], None);
@@ -189,7 +196,7 @@ fn every_kind_has_its_byte() {
             assert_eq!(kind as u8, byte);
         }
     }
-    assert_eq!((0..=255).filter_map(Kind::from_byte).count(), 44);
+    assert_eq!((0..=255).filter_map(Kind::from_byte).count(), 45);
 }
 
 #[test]

@@ -50,7 +50,7 @@ fn a_fanout_cycle_ends_for_every_dead_letter_reason() {
         let reported = dropped(&mut w);
         assert!(reported.iter().any(|it| it.0 == DeadLetterProblem::Limit));
         let counted: u64 = counts.iter().map(|it| it.dead_letters_dropped).sum();
-        assert_eq!(counted, reported.iter().map(|it| it.1).sum());
+        assert_eq!(counted, reported.iter().map(|it| it.1).sum::<u64>());
     }
 }
 

@@ -256,6 +256,9 @@ impl Model {
             | Settlement::Release => {
                 panic!("the model nacks nothing")
             }
+            Settlement::Complete { .. } | Settlement::Progress { .. } => {
+                panic!("the model tracks nothing")
+            }
             Settlement::Oversized { .. } => panic!("the model passes nothing over"),
             Settlement::Refused(error) => return Err(error),
         }

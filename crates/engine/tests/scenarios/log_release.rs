@@ -46,7 +46,7 @@ fn nothing_of_the_log_is_needed_when_nothing_is_stored() {
     let mut b = broker();
     churn(&mut b, 5);
     b.snapshot();
-    assert_eq!(b.segments(), []);
+    assert_eq!(b.segments(), [0_u64; 0]);
     assert!(b.h.journal.records.is_empty());
     b.restart(0);
     assert_eq!(b.held("jobs"), (0, 0));
@@ -85,7 +85,7 @@ fn a_remembered_key_holds_no_segment() {
     b.unsubscribe(w);
     churn(&mut b, 3);
     b.snapshot();
-    assert_eq!(b.segments(), []);
+    assert_eq!(b.segments(), [0_u64; 0]);
     b.restart(0);
     assert_eq!(b.publish(&[job("b").idempotency("1")]), ["=a"]);
     b.advance(10_000);

@@ -218,5 +218,6 @@ const fn kind_of(permission: Permission) -> &'static str {
         Permission::Produce => PERMISSION_PRODUCE,
         Permission::Consume => PERMISSION_CONSUME,
         Permission::Admin => PERMISSION_ADMIN,
+        Permission::Track => tanda_wire::fila::keys::PERMISSION_TRACK,
     }
 }

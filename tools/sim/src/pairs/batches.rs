@@ -1,9 +1,10 @@
-//! Puts a family's messages into job batches, and closes and cancels those.
+//! Puts a family's messages into job batches and tracks them, and closes and cancels the batches.
 
 use std::collections::BTreeSet;
 
 use tanda_model::manage::browse::Peeked;
 use tanda_model::manage::job_batches::{JobBatchError, JobBatchState};
+use tanda_model::report::TRACK_HEADER;
 use tanda_model::settings::{Changes, Setting};
 
 use super::config::{self, SOURCE};
@@ -43,6 +44,9 @@ impl Batches {
         let update = Operation::Update(Changes(vec![
             (Setting::BatchHeader, Some(HEADER.into())),
             (Setting::BatchRetention, Some(RETENTION_MS.into())),
+            (Setting::ResultRetention, Some(1_000_u64.into())),
+            (Setting::MaxResults, Some(8_u64.into())),
+            (Setting::MaxResultsBytes, Some(64_u64.into())),
         ]));
         let is_drawn = matches!(canary, Canary::None | Canary::UncountedJobs) && random.percent(70);
         if !is_drawn || !config::change(client, history, SOURCE, update)? {
@@ -62,6 +66,7 @@ impl Batches {
         if self.random.percent(85) {
             let name = self.first_name + self.random.below(2);
             message.headers.push((HEADER, name.to_string()));
+            (message.headers).push((TRACK_HEADER, message.tag.to_string()));
         }
     }
 

@@ -23,6 +23,9 @@ pub(crate) const DRAWN_SEPARATELY: &[Setting] = &[
     Setting::BatchHeader,
     Setting::BatchRetention,
     Setting::CostHeader,
+    Setting::MaxResults,
+    Setting::MaxResultsBytes,
+    Setting::ResultRetention,
     Setting::TypeHeader,
 ];
 
@@ -193,7 +196,11 @@ impl Family {
             S::RetryMax | S::DelayedRetryMax | S::CooldownMax | S::MaxWait => {
                 random.between(1_000, 3_000).into()
             }
-            S::BatchHeader | S::BatchRetention => return Vec::new(),
+            S::BatchHeader
+            | S::BatchRetention
+            | S::ResultRetention
+            | S::MaxResults
+            | S::MaxResultsBytes => return Vec::new(),
             S::RetryJitter => random.between(0, 100).into(),
             S::DueHeader => DUE_HEADER.into(),
             S::TtlHeader => TTL_HEADER.into(),

@@ -4,6 +4,7 @@ use tanda_model::manage::job_batches::SummarizeJobBatches;
 use tanda_model::settings::{QueueType, Reach, Setting as S};
 use tanda_model::{ApplyTo, LeaseMode, PolicyKind, Settlement};
 
+use super::reports::tracked;
 use super::scripted;
 use crate::scenarios::broker::{Broker, CLIENT, NACK, job, transient};
 use crate::scenarios::declared::{REQUEUE, consume};
@@ -326,6 +327,14 @@ pub(super) const CASES: &[Case] = &[
         open_batches,
     ),
     (
+        S::ResultRetention,
+        "",
+        [("100", ""), ("5000", "a b c")],
+        results,
+    ),
+    (S::MaxResults, "", [("1", "c"), ("2", "b c")], results),
+    (S::MaxResultsBytes, "", [("1", "c"), ("2", "b c")], results),
+    (
         S::OnEnqueue,
         "",
         [("strict", "a c"), ("v1", "a b c")],
@@ -624,6 +633,15 @@ fn open_batches(b: &mut Broker) -> String {
         queue: "jobs".to_owned(),
     });
     summary.unwrap().counts.open.to_string()
+}
+
+fn results(b: &mut Broker) -> String {
+    for name in ["a", "b", "c"] {
+        b.offer(tracked(name));
+        b.complete_next(name);
+        b.advance(200);
+    }
+    b.results(["a", "b", "c"])
 }
 
 fn history(b: &mut Broker) -> String {

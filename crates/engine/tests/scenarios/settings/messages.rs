@@ -318,6 +318,6 @@ fn a_consumer_that_never_settles_a_cancelled_message_still_times_out() {
             ));
         }
         b.advance(200);
-        assert_eq!(b.counts("jobs").active_consumers, settles.into());
+        assert_eq!(b.counts("jobs").active_consumers, u32::from(settles));
     }
 }

@@ -31,6 +31,7 @@ mod pools;
 mod presets;
 pub(crate) mod queue_restore;
 mod random;
+mod reports;
 mod restored_pages;
 mod retry_delays;
 mod schedules;

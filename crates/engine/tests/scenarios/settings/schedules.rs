@@ -37,7 +37,7 @@ impl Broker {
 
     fn miss(&mut self) -> Option<MissCause> {
         let miss = self.on("s", Show).unwrap().progress.miss;
-        assert_eq!(self.work().stats.missed_schedules, miss.is_some().into());
+        assert_eq!(self.work().stats.missed_schedules, u64::from(miss.is_some()));
         miss.map(|it| it.cause)
     }
 
