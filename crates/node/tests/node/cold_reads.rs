@@ -202,7 +202,7 @@ fn reads_that_never_end_leave_readers_for_another_queue_of_the_connection() {
     world.handle(Request::Sub(other, SubRequest::Grant(1)));
     assert!(read_all(&mut world) > 0);
     assert_eq!(numbers(&mut world, other), [0]);
-    assert_eq!(numbers(&mut world, WORKER), [0_usize; 0]);
+    assert_eq!(numbers(&mut world, WORKER), [0_u16; 0]);
     finish(&mut world, stuck);
     read_all(&mut world);
     assert_eq!(numbers(&mut world, WORKER).len(), 100);
@@ -227,7 +227,7 @@ fn timeouts_start_when_a_delivery_is_sent() {
             world.now = world.now.after_ms(2 * TIMEOUT_MS);
             world.run();
             world.flush();
-            assert_eq!(numbers(&mut world, WORKER), [0_usize; 0]);
+            assert_eq!(numbers(&mut world, WORKER), [0_u16; 0]);
         }
         world.now = world.now.after_ms(TIMEOUT_MS / 2);
         read_all(&mut world);
@@ -246,7 +246,7 @@ fn a_read_overlaps_the_sync_of_its_lease() {
     world.run();
     let jobs = take_jobs(&mut world);
     assert!(finish(&mut world, jobs) > 0);
-    assert_eq!(numbers(&mut world, WORKER), [0_usize; 0]);
+    assert_eq!(numbers(&mut world, WORKER), [0_u16; 0]);
     world.flush();
     assert_eq!(numbers(&mut world, WORKER), [0, 1]);
 }
@@ -267,7 +267,7 @@ fn a_consumer_that_ends_during_a_read_returns_its_messages() {
         world.run_until_idle();
         finish(&mut world, jobs);
         read_all(&mut world);
-        assert_eq!(numbers(&mut world, WORKER), [0_usize; 0]);
+        assert_eq!(numbers(&mut world, WORKER), [0_u16; 0]);
         let received = world.received(sub(OTHER, 1));
         assert_eq!(received.len(), 200);
         assert!(received.iter().all(|it| it.attempts == 1));
