@@ -17,7 +17,8 @@ test("a handle has lengths in bytes, and a malformed one is refused", () => {
   assert.equal(idempotencyKey, "2:é:4:a:ü:1:k:");
   const reference = parseHandle(toHandle("q:ö", idempotencyKey));
   assert.deepEqual(reference, { queue: "q:ö", tenant: "a:ü", idempotencyKey });
-  for (const handle of ["", "1:q:", "9:q:1:a:0::k", "1:é:1:a:0::k", "1:q:1:a:k", undefined]) {
+  assert.deepEqual(parseHandle("1:q:1:a:k"), { queue: "q", tenant: "", idempotencyKey: "1:a:k" });
+  for (const handle of ["", "1:q:", "9:q:1:a:0::k", "1:é:1:a:0::k", undefined]) {
     assert.throws(() => parseHandle(handle), /is malformed/);
   }
 });

@@ -45,7 +45,7 @@ test("a middleware can read, extend and replace the keys", async () => {
     ["4:scan:1:a:k+", "own 4:scan:1:a:u"],
     ["own", "own 4:scan:1:a:u"],
   ]);
-  assert.deepEqual(states, ["waiting", "unknown"]);
+  assert.deepEqual(states, ["waiting", "waiting"]);
 });
 
 test("a batch and its final job have the tenant of the jobs", async () => {

@@ -5,6 +5,7 @@ import { Buffer } from "node:buffer";
 /** What a tracking handle refers to. */
 export interface Reference {
   queue: string;
+  /** Empty unless the key is a result of `scoped`. */
   tenant: string;
   idempotencyKey: string;
 }
@@ -21,8 +22,8 @@ export function toHandle(queue: string, idempotencyKey: string): string {
 export function parseHandle(handle: string): Reference {
   const [queue, idempotencyKey] = split(`${handle}`) ?? ["", ""];
   const [, afterName] = split(idempotencyKey) ?? ["", ""];
-  const [tenant] = split(afterName) ?? [];
-  if (queue && tenant !== undefined) return { queue, tenant, idempotencyKey };
+  const [tenant = ""] = split(afterName) ?? [];
+  if (queue && idempotencyKey) return { queue, tenant, idempotencyKey };
   const problem = `the handle ${JSON.stringify(handle)} is malformed`;
   throw new TypeError(`${problem}; pass the text that a send with track has returned`);
 }

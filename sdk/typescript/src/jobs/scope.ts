@@ -1,7 +1,7 @@
 import { JOB_HEADER, toKey } from "../fila/message.js";
 import { UNIQUE_HEADER } from "./definition.js";
 import { RESERVED_HEADERS, TRACK_HEADER } from "./headers.js";
-import { scoped, toHandle } from "./keys.js";
+import { scoped } from "./keys.js";
 import type { JobMessage } from "./model.js";
 
 /**
@@ -11,13 +11,11 @@ import type { JobMessage } from "./model.js";
 export class Scope {
   readonly #name: string;
   readonly #tenant: string;
-  readonly #idempotencyKey: string;
   readonly #reserved: (string | undefined)[];
 
   constructor(message: JobMessage) {
     this.#name = message.headers[JOB_HEADER] ?? "";
     this.#tenant = tenantIn(message);
-    this.#idempotencyKey = message.idempotencyKey ?? "";
     this.#reserved = RESERVED_HEADERS.map((it) => message.headers[it]);
   }
 
@@ -27,15 +25,6 @@ export class Scope {
    */
   apply(message: JobMessage): JobMessage {
     return this.#withReservedHeaders(this.#withMovedKeys(message));
-  }
-
-  /** Returns the tracking handle for a result of `apply`. */
-  handleOf(stored: JobMessage): string {
-    const tenant = tenantIn(stored);
-    const key = `${stored.idempotencyKey}`;
-    // A handle cannot hold a key of another form.
-    const isScoped = key.startsWith(scoped(this.#name, tenant, ""));
-    return toHandle(stored.queue, isScoped ? key : this.#move(this.#idempotencyKey, tenant));
   }
 
   #withMovedKeys(message: JobMessage): JobMessage {

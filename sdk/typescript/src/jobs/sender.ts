@@ -1,6 +1,7 @@
 import { JOB_HEADER } from "../fila/message.js";
 import type { Sent } from "../fila/model.js";
 import type { Backend } from "./backend.js";
+import { toHandle } from "./keys.js";
 import type { JobMessage, Middleware, Tracked } from "./model.js";
 import { Scope, tenantIn } from "./scope.js";
 
@@ -71,12 +72,11 @@ export class Sender {
   }
 
   async sendTracked(message: JobMessage, signal?: AbortSignal): Promise<Tracked> {
-    const scope = new Scope(message);
     let stored = message;
     const sent = await this.send(message, signal, (it) => {
       stored = it;
     });
-    return { ...sent, handle: scope.handleOf(stored) };
+    return { ...sent, handle: toHandle(stored.queue, `${stored.idempotencyKey}`) };
   }
 
   #wrap(message: JobMessage, depth: number, store: Next): Promise<Sent> {
