@@ -58,6 +58,17 @@ def test_a_result_is_decoded_by_the_return_type(jobs, fake):
         jobs.result(handle, 30, timeout=TIMEOUT)
 
 
+def test_a_test_can_give_a_declared_job_a_handler(jobs, fake):
+    @jobs.declare("read")
+    def read(job, id: UUID) -> Page: ...
+
+    handle = run(fake, read, key := uuid4())
+    assert jobs.status(handle) == "waiting"
+    fake.define(read, lambda job, id: Page(id, 3))
+    fake.drain()
+    assert jobs.result(handle, read, timeout=TIMEOUT) == Page(key, 3)
+
+
 class Broken(dict):
     def items(self):
         raise RuntimeError("secret")

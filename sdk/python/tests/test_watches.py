@@ -93,6 +93,22 @@ def test_a_watch_polls_while_the_upgrade_is_refused(result, refusal, monkeypatch
         assert result(f"http://{address}") == 7
 
 
+def test_a_handle_that_would_break_the_shared_connection_is_polled():
+    seen = []
+
+    def script(link):
+        seen.append(read_head(link))
+        link.send(b"HTTP/1.1 414 X\r\ncontent-length: 0\r\n\r\n")
+
+    with (
+        peer(script) as address,
+        tanda.Jobs(f"http://{address}") as jobs,
+        pytest.raises(tanda.ManagementError, match="414"),
+    ):
+        jobs.wait(HANDLE + "x" * 4096, TIMEOUT)
+    assert seen[0].startswith("GET /api/tanda/reports/4")
+
+
 @pytest.mark.usefixtures("known_settings")
 @pytest.mark.parametrize("refusal", [refuse(404, "not_found"), refuse(409, "needs_finalize")])
 def test_an_older_broker_is_asked_for_the_message(refusal, monkeypatch):

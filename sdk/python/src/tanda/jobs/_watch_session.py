@@ -17,6 +17,8 @@ from ._report import Report, decode_report
 
 _SILENCE_MAX = 15
 _LINE_BYTES_MAX = 1 << 20
+# The broker closes the connection after a line of more than 4 KiB.
+_HANDLE_BYTES_MAX = 4000
 
 type OnEvent = Callable[[int, Report | ManagementError], None]
 """Receives the number of a watch, with its report or the error that has ended it."""
@@ -35,6 +37,10 @@ class WatchSession:
         self._upgrading = exchange
         self.link.write(exchange.request(token))
         await self._upgraded.wait()
+
+    @staticmethod
+    def can_carry(handle: str) -> bool:
+        return len(json.dumps(handle)) <= _HANDLE_BYTES_MAX
 
     def start(self, number: int, handle: str) -> None:
         self.link.write(f'{{"id":{number},"handle":{json.dumps(handle)}}}\n'.encode())

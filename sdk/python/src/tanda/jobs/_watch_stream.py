@@ -38,7 +38,7 @@ class WatchStream:
     def add(self, watch: Watch) -> None:
         if self._error:
             watch.fail(self._error._copy())
-        elif monotonic() < self._polls_until:
+        elif monotonic() < self._polls_until or not WatchSession.can_carry(watch.handle):
             self._pause(watch, polls=True)
         else:
             self._watches[watch.number] = watch

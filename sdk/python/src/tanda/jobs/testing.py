@@ -9,6 +9,7 @@ with FakeJobs(jobs) as fake:
 import asyncio
 import builtins
 import contextvars
+import copy
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import NoReturn, Self
@@ -28,6 +29,7 @@ from ._fake_continuations import FakeContinuations
 from ._fake_job import RecordedJob
 from ._fake_reports import FakeReports
 from ._fake_run import FakeRun
+from ._spec import BaseDefinition, Spec, spec_of
 
 __all__ = ["AsyncFakeJobs", "FakeJobs", "RecordedJob"]
 
@@ -76,10 +78,20 @@ class _Fake:
         self._broker = FakeBroker(jobs._specs)
         self._continuations = FakeContinuations(self._broker)
         self._reports = FakeReports(self._broker, self._continuations.by_parent)
+        self._replacements: dict[Spec, Spec] = {}
         self.sent = self._broker.sent
         """The jobs in the order of their sends, including those that have run."""
         self.schedules = self._broker.schedules
         """The job of each schedule, by the schedule's name."""
+
+    def define(self, definition: BaseDefinition[...], handler: Callable[..., object]) -> None:
+        """Let `drain` run a job with this handler, such as a job that another program runs.
+
+        The arguments and the result still travel by the definition's annotations.
+        """
+        spec = spec_of("the definition", definition)
+        self._replacements[spec] = replacement = copy.copy(spec)
+        replacement.handler, replacement.has_handler = handler, True
 
     def __enter__(self) -> Self:
         is_blocking = isinstance(self._jobs, Jobs)
@@ -112,7 +124,8 @@ class _Fake:
                     f"{job.name!r} is still waiting; the fake ignores delays, so give a job that "
                     "sends itself a condition that ends it"
                 )
-            if (spec := self._broker.spec(job.message)).has_handler:
+            defined = self._broker.spec(job.message)
+            if (spec := self._replacements.get(defined, defined)).has_handler:
                 yield job, self._jobs._connected_dispatcher(spec.queue, [spec])
 
 
@@ -127,8 +140,8 @@ class FakeJobs(_Fake):
 
         A handler's error fails its job and ends the call. The next call runs the job's
         `on_dead_letter` job, its handler on `NAME.dlq`, and the postponed jobs. A declared job
-        never runs, and a final job waits for its batch. The call fails after 10,000 runs of jobs
-        that were sent during it.
+        runs only after `define`, and a final job waits for its batch. The call fails after 10,000
+        runs of jobs that were sent during it.
         """
         for job, dispatcher in self._waiting():
             delivery = FakeDelivery(job.message)
