@@ -102,6 +102,16 @@ test("until an upgrade is finalized, a banner says so and every action works", a
     for (const it of buttons) await ui.button(it).waitFor();
   }
   assert.deepEqual(ui.problems, []);
+  // The routes of reports answer 409, so the search and Cancel do without them.
+  await cli("send mail third --idempotency-key 3 --header tanda-track=3");
+  await ui.go("queues", "/", "mail", "messages");
+  await page.getByLabel("ID", { exact: true }).fill("4:mail:3");
+  await ui.button("Search").click();
+  await page.getByText("No jobs found").waitFor();
+  await page.getByLabel("ID", { exact: true }).fill("3");
+  await ui.button("Search").click();
+  await ui.act("Cancel job");
+  await page.getByText("The job has left mail").waitFor();
   const putUser = () =>
     nodes[0].api("PUT", "/api/users/ann", {
       password_hash: "A".repeat(64),

@@ -57,9 +57,10 @@ export async function request(url: string, init?: RequestInit): Promise<unknown>
 export async function requestPartial(
   url: string,
   init?: RequestInit,
+  read: (text: string) => unknown = parse,
 ): Promise<{ data: unknown; partial?: string }> {
   const { text, headers } = await exchange(url, init);
-  return { data: parse(text), partial: headers.get("x-tanda-partial") ?? undefined };
+  return { data: read(text), partial: headers.get("x-tanda-partial") ?? undefined };
 }
 
 export async function requestText(url: string, init?: RequestInit): Promise<string> {

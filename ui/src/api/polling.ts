@@ -19,6 +19,13 @@ export interface Resource<T> {
   partial?: string;
 }
 
+interface Options<T> {
+  query?: Query;
+  everyMs?: number;
+  /** Replaces `JSON.parse`. */
+  parse?(text: string): T;
+}
+
 const RETRY_MS = 2000;
 /** A timer that fired early would repeat its poll at once. */
 const TIMER_ERROR_MS = 5;
@@ -36,7 +43,7 @@ export function refresh() {
 export function useApi<P extends PathOf<"get">>(
   path: P,
   params: Params<P> | null,
-  { query, everyMs = 2000 }: { query?: Query; everyMs?: number } = {},
+  { query, everyMs = 2000, parse }: Options<Reply<P>> = {},
 ): Resource<Reply<P>> {
   const object = params && urlOf(path, params);
   const url = params && urlOf(path, params, query);
@@ -56,7 +63,7 @@ export function useApi<P extends PathOf<"get">>(
       }
       let delayMs = everyMs;
       try {
-        setState({ object, ...(await requestPartial(url, { signal })) });
+        setState({ object, ...(await requestPartial(url, { signal }, parse)) });
       } catch (error) {
         if (signal.aborted) return;
         const failure = error instanceof ApiError ? error : new ApiError(0, String(error));

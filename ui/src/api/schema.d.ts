@@ -6802,6 +6802,99 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/tanda/vhosts/{vhost}/reports/{handle}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    handle: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["JobReport"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/vhosts/{vhost}/reports/{handle}/cancel": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: {
+            parameters: {
+                query?: {
+                    force?: string;
+                    forget_key?: string;
+                };
+                header?: never;
+                path: {
+                    handle: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["JobCancellation"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/tanda/vhosts/{vhost}/store": {
         parameters: {
             query?: never;
@@ -8123,6 +8216,19 @@ export interface components {
             total: number;
         };
         JobBatchState: ("open" | "closed" | "finished" | "cancelled" | "failed") | string;
+        JobCancellation: {
+            cancelled: boolean;
+        };
+        JobReport: {
+            error: string | null;
+            id: string | null;
+            parts: components["schemas"]["PartCounts"] | null;
+            progress: unknown;
+            result: unknown;
+            result_error: string | null;
+            state: components["schemas"]["JobState"];
+        };
+        JobState: ("waiting" | "running" | "completed" | "failed" | "cancelled") | string;
         JobType: {
             completed: number;
             dead_lettered: number;
@@ -8662,6 +8768,13 @@ export interface components {
             error: string | null;
             next_try_at_ms: number | null;
             tries: number;
+        };
+        PartCounts: {
+            completed: number;
+            failed: number;
+            pending: number;
+            removed: number;
+            total: number;
         };
         Pause: {
             ends_at_ms: number | null;

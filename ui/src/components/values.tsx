@@ -66,6 +66,17 @@ export function Facts({ rows }: { rows: [string, ComponentChildren][] }) {
   );
 }
 
+/** Text of any length, such as a payload. */
+export function TextBlock({ label, text }: { label: string; text: string }) {
+  return (
+    <div class="field">
+      <small>{label}</small>
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
+      <pre tabIndex={0}>{text}</pre>
+    </div>
+  );
+}
+
 /** The entries of a JSON object, such as arguments or headers. */
 export function Pairs({ of }: { of: unknown }) {
   const entries = Object.entries(of ?? {});

@@ -14,7 +14,7 @@ import { Quota } from "./Quota";
 
 type Key = Schemas["ApiKey"];
 
-const KINDS = { produce: "Produce", consume: "Consume", admin: "Admin" };
+const KINDS = { produce: "Produce", consume: "Consume", track: "Track", admin: "Admin" };
 const DAY_MS = 86_400_000;
 
 export function ApiKeys() {
@@ -118,7 +118,8 @@ function GrantFields({ grants = [] }: { grants?: Key["grants"] }) {
         ))}
       </div>
       <p class="muted small">
-        One pattern on each line, such as <code>orders.*</code>
+        One pattern on each line, such as <code>orders.*</code>. Track permits only reading the
+        reports of tracked jobs, and cancelling those jobs.
       </p>
     </>
   );

@@ -27,8 +27,8 @@ export function Departed(props: { queue: QueueId; error: ApiError; wasSeen: bool
 export function TrackingHint({ queue }: { queue: QueueId }) {
   return (
     <>
-      To track a job, send it with an idempotency key, and search for that key in{" "}
-      <a href={queueHref(queue, "messages")}>the Jobs tab</a>. With{" "}
+      To track a job, send it with an idempotency key or the option <code>track</code>, and search
+      for its key or handle in <a href={queueHref(queue, "messages")}>the Jobs tab</a>. With{" "}
       <a href={queueHref(queue, "settings")}>the setting</a> <code>history: all</code>, a queue also
       keeps the timelines of its recent successful jobs.
     </>

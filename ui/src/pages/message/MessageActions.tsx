@@ -17,8 +17,13 @@ const IN_USE = ["deciding", "redriving"];
 const BLOCKED = ["behind", "parked", "stopped"];
 const REDRIVABLE = ["ready", "delayed", "behind"];
 
-/** `keepsId` is true in an automatic dead-letter queue, from which a redrive keeps the ID. */
-export function MessageActions({ keepsId, ...props }: MessageProps & { keepsId: boolean }) {
+interface Props extends MessageProps {
+  /** True in an automatic dead-letter queue, from which a redrive keeps the ID. */
+  keepsId: boolean;
+  cancelsById: boolean;
+}
+
+export function MessageActions({ keepsId, cancelsById, ...props }: Props) {
   const { queue, message } = props;
   const { id, state, due_at_ms: due } = message;
   const origin = originOf(props);
@@ -26,7 +31,7 @@ export function MessageActions({ keepsId, ...props }: MessageProps & { keepsId: 
   const isDelayed = state === "delayed" || (BLOCKED.includes(state) && (due ?? 0) > Date.now());
   return (
     <>
-      {!IN_USE.includes(state) && <Cancel {...props} />}
+      {cancelsById && !IN_USE.includes(state) && <Cancel {...props} />}
       {isDelayed && <Release {...props} />}
       {origin && mayRedrive && REDRIVABLE.includes(state) && (
         <JobAction

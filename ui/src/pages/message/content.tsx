@@ -2,7 +2,7 @@
 
 import type { Schemas } from "../../api/client";
 import { QueueLink, TenantLink } from "../../components/links";
-import { Badge, Facts, Link, Pairs, type Tone } from "../../components/values";
+import { Badge, Facts, Link, Pairs, TextBlock, type Tone } from "../../components/values";
 import * as format from "../../format";
 import type { QueueId } from "../queue/Queue";
 import { stateWord } from "../states";
@@ -60,13 +60,8 @@ export function Payload({ message }: { message: Message }) {
     message.truncated && `only the first ${format.bytes(PAYLOAD_BYTES)} are shown`,
     message.unreadable && "the broker could not read it from the disk",
   ];
-  return (
-    <div class="field">
-      <small>Payload · {notes.filter(Boolean).join(" · ")}</small>
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
-      <pre tabIndex={0}>{message.payload}</pre>
-    </div>
-  );
+  const label = `Payload · ${notes.filter(Boolean).join(" · ")}`;
+  return <TextBlock label={label} text={message.payload} />;
 }
 
 export function Details({ message, queue, error }: MessageProps & { error?: string | null }) {

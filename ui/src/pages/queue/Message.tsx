@@ -1,18 +1,30 @@
 // The page of one message.
 
-import { useRef } from "preact/hooks";
+import { useLayoutEffect, useRef } from "preact/hooks";
 import type { Schemas } from "../../api/client";
 import { useApi } from "../../api/polling";
 import { Card, Page } from "../../components/layout";
 import { QueueLink } from "../../components/links";
-import { Loaded, Notice } from "../../components/status";
+import { Failure, Loaded, Notice } from "../../components/status";
 import * as format from "../../format";
+import { setFilters, useFilters } from "../../state/route";
 import { account } from "../../state/session";
-import { Details, lastErrorOf, originOf, PAYLOAD_BYTES, Payload, State } from "../message/content";
+import {
+  Details,
+  lastErrorOf,
+  type MessageProps,
+  originOf,
+  PAYLOAD_BYTES,
+  Payload,
+  State,
+} from "../message/content";
 import { Departed } from "../message/Departed";
 import { MessageActions } from "../message/MessageActions";
 import { useRunning } from "../message/running";
 import { Timeline } from "../message/Timeline";
+import { CancelByHandle } from "../report/CancelByHandle";
+import { ReportCard } from "../report/ReportCard";
+import { handleOf, isUnfinished, useReport } from "../report/reports";
 import { Findings } from "./Findings";
 import type { QueueId } from "./Queue";
 
@@ -51,6 +63,17 @@ function useMessage({ queue, id }: Props) {
   return { data: known, error, current: data?.message ?? undefined };
 }
 
+/** Keeps the handle in the address, so that the report is found after the job has left. */
+function useHandle(held?: MessageProps): string | undefined {
+  const key: unknown = Object(held?.message.headers)["tanda-track"];
+  const handle = held && key ? handleOf(originOf(held) ?? held.queue.name, String(key)) : undefined;
+  const saved = useFilters().handle;
+  useLayoutEffect(() => {
+    if (handle && handle !== saved) setFilters({ handle });
+  }, [handle, saved]);
+  return handle ?? saved;
+}
+
 function describeRun({ running_ms, client_name }: Schemas["RunningJob"]): string {
   return `running for ${format.duration(running_ms)}${client_name ? ` on ${client_name}` : ""}`;
 }
@@ -66,6 +89,10 @@ function ReadableMessage({ queue, id }: Props) {
   const mayInspect = access?.configure || account().can_monitor;
   const running = useRunning(holder, current?.state === "leased", 3000)(id);
   const type = details.data?.message?.job_type;
+  const handle = useHandle(held);
+  const { report, error, isLoading } = useReport(queue.vhost, handle, id);
+  // The handle's route leaves a dead letter in place.
+  const cancelsByHandle = handle && report && isUnfinished(report) && !origin;
   return (
     <Page
       title={type || id}
@@ -78,16 +105,34 @@ function ReadableMessage({ queue, id }: Props) {
           </span>
         )
       }
-      actions={held && access && <MessageActions {...held} keepsId={isAutomatic} />}
+      actions={
+        <>
+          {cancelsByHandle && <CancelByHandle vhost={queue.vhost} handle={handle} />}
+          {held && access && (
+            <MessageActions
+              {...held}
+              keepsId={isAutomatic}
+              cancelsById={!cancelsByHandle && !isLoading}
+            />
+          )}
+        </>
+      }
     >
-      {unknown && <Departed queue={queue} error={unknown} wasSeen={Boolean(details.data)} />}
+      {unknown && !report && !isLoading && (
+        <Departed queue={queue} error={unknown} wasSeen={Boolean(details.data)} />
+      )}
+      {!held && (unknown ? report : details.data) && (
+        <Notice tone="info" title={`The job has left ${holder.name}.`} />
+      )}
+      {handle && report ? (
+        <ReportCard handle={handle} report={report} />
+      ) : (
+        <Failure message={error?.message} />
+      )}
       {(details.data || !unknown) && (
         <Loaded from={details}>
           {({ message, history }) => (
             <>
-              {!held && !unknown && (
-                <Notice tone="info" title={`The job has left ${holder.name}.`} />
-              )}
               {held && !origin && mayInspect && <Findings queue={holder} message={id} />}
               <div class="columns">
                 <Timeline

@@ -19,6 +19,7 @@ import { TrackingHint } from "../message/Departed";
 import { FoundMessage } from "../message/FoundMessage";
 import { useRunning } from "../message/running";
 import { findMessage, searchUrl } from "../message/search";
+import { findReport } from "../report/reports";
 import { stateWord } from "../states";
 import type { QueueId } from "./Queue";
 
@@ -47,7 +48,9 @@ export function Messages({
 }) {
   const filters = useFilters();
   const [ended, setEnded] = useState<Schemas["MessageDetails"]>();
-  const outcome = filters.message && ended && <FoundMessage vhost={queue.vhost} details={ended} />;
+  const outcome = filters.message && ended && (
+    <FoundMessage vhost={queue.vhost} idempotencyKey={filters.message} details={ended} />
+  );
   const url = searchUrl(queue, filters);
   const mayRead = useMay("read", queue.vhost, deadLetterQueue ? [deadLetterQueue] : []);
   const aside = deadLetterQueue && mayRead && (
@@ -89,6 +92,8 @@ function SearchForm(props: {
     onEnded(found?.outcome ? found : undefined);
     if (found && !found.outcome)
       return navigate("queues", queue.vhost, queue.name, "messages", found.id);
+    const report = id && !found && (await findReport(queue, id));
+    if (report) return location.assign(report);
     setFilters({ ...Object.fromEntries(FIELDS.map((it) => [it, values.text(it)])), message: id });
     refresh();
   });
@@ -107,8 +112,8 @@ function SearchForm(props: {
         </button>
       </div>
       <p class="muted small">
-        The ID can be the broker's, a message_id, or an idempotency key together with its tenant.
-        Browsing changes no job.
+        The ID can be the broker's, a message_id, a handle, or an idempotency key together with its
+        tenant. Browsing changes no job.
       </p>
       {group.length > 0 && (
         <p class="actions">

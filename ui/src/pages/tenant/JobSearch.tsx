@@ -31,16 +31,24 @@ export function JobSearch({ vhost, tenant }: { vhost: string; tenant: string }) 
         />
         <button type="submit">Find job</button>
       </form>
-      {job && <Loaded from={found}>{(data) => <Results vhost={vhost} found={data} />}</Loaded>}
+      {job && (
+        <Loaded from={found}>{(data) => <Results vhost={vhost} job={job} found={data} />}</Loaded>
+      )}
     </section>
   );
 }
 
-function Results({ vhost, found }: { vhost: string; found: Schemas["TenantMessages"] }) {
+function Results(props: { vhost: string; job: string; found: Schemas["TenantMessages"] }) {
+  const { vhost, job, found } = props;
   return (
     <>
       {found.messages.map((it) => (
-        <FoundMessage key={`${it.queue} ${it.id}`} vhost={vhost} details={it} />
+        <FoundMessage
+          key={`${it.queue} ${it.id}`}
+          vhost={vhost}
+          idempotencyKey={job}
+          details={it}
+        />
       ))}
       {found.messages.length === 0 && (
         <p>No job was found. A queue remembers a finished job only for its dedup-window.</p>
