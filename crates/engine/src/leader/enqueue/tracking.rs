@@ -17,7 +17,7 @@ pub(super) fn may_be_tracked(queue: &Queue, new: &Incoming<'_>) -> bool {
         }),
         // A client of these protocols pays for the search only in a queue of named jobs.
         Form::Amqp | Form::Fire => {
-            new.origin.is_letter() || queue.settings().type_header.is_some() || !new.is_confirmed
+            new.origin != Origin::Published || queue.settings().type_header.is_some()
         }
     };
     has_header || queue.reports.is_some() && !new.idempotency_key.is_empty()

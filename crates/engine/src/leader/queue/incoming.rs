@@ -50,6 +50,8 @@ pub(crate) struct Incoming<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
     Published,
+    /// From a schedule.
+    Scheduled,
     Imported,
     /// As a dead letter.
     Letter,
@@ -65,7 +67,12 @@ pub(crate) enum Origin {
 impl Origin {
     /// Whether the message comes from a queue, and not from a client.
     pub(crate) const fn is_letter(self) -> bool {
-        !matches!(self, Self::Published | Self::Imported | Self::Restored)
+        !self.is_new() && !matches!(self, Self::Imported | Self::Restored)
+    }
+
+    /// Whether a client or a schedule has just sent the message.
+    pub(crate) const fn is_new(self) -> bool {
+        matches!(self, Self::Published | Self::Scheduled)
     }
 }
 

@@ -112,9 +112,7 @@ impl Links<'_> {
         let queue = self.store.queue(self.index);
         let keys =
             Vec::from_iter(keys.filter(|it| queue.report(*it).is_some_and(|it| it.is_pinned)));
-        if !keys.is_empty() {
-            ReportLog::new(self.store, self.index).write_record(cx, &ReportRecord::Released(keys));
-        }
+        ReportLog::new(self.store, self.index).release(cx, keys);
         (end < parts).then_some(end)
     }
 

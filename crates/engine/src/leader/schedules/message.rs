@@ -172,6 +172,6 @@ fn incoming<'a>(content: &'a [u8], message: &'a ScheduledMessage) -> Incoming<'a
         priority: message.priority,
         transient: false,
         parked: None,
-        origin: Origin::Published,
+        origin: Origin::Scheduled,
     }
 }

@@ -192,7 +192,10 @@ impl Settlements<'_> {
             };
             let (queue, value) = (self.core.queue(index), (kind, value.of(data)));
             let results = &mut scratch.results;
-            (scratch.acked).pop_if(|slot| results.push(cx, queue, *slot, value).is_some());
+            // A delivery without acknowledgements is in another list.
+            scratch.acked.pop_if(|slot| {
+                queue.entries.at(*slot).id == id && results.push(cx, queue, *slot, value).is_some()
+            });
             if results.is_full() {
                 LeaseOutcomes::new(self.core).finish_settle(cx, index, scratch);
             }

@@ -69,7 +69,7 @@ impl SettleScratch {
         let error = settlement.error(data);
         if matches!(settlement, Settlement::Fail { .. })
             && !error.is_empty()
-            && queue.settings().has_dead_letter_target()
+            && (queue.settings().has_dead_letter_target() || notifies(queue, slot))
         {
             self.causes
                 .push(slot, DeadLetterReason::DeliveryLimit, error);
@@ -306,6 +306,9 @@ impl LeaseOutcomes<'_> {
         let queue = self.core.queue_mut(index);
         queue.end_lease(queue.state.entries.at(slot).id);
         if !queue.settings().has_dead_letter_target() {
+            if notifies(queue, slot) {
+                scratch.causes.push(slot, reason, error);
+            }
             Recorder::new(self.core, index).record(&[slot], EventKind::Dropped(reason));
             return scratch.dropped.push(slot);
         }
@@ -376,6 +379,13 @@ impl LeaseOutcomes<'_> {
         }
         scratch.requeues.write_postponements(self.core, cx, index);
     }
+}
+
+/// Whether a notice will read the cause from the message's content.
+fn notifies(queue: &Queue, slot: Slot) -> bool {
+    let table = queue.reports.as_ref();
+    let row = table.and_then(|it| it.of_job(queue.entries.at(slot).id));
+    row.is_some_and(|it| it.notifies)
 }
 
 /// Whether a first delivery succeeds, which a history of failures omits.

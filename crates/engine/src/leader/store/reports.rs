@@ -52,6 +52,12 @@ impl ReportLog<'_> {
         }
     }
 
+    pub(crate) fn release(&mut self, cx: &mut Cx<'_>, keys: Vec<ReportKey>) {
+        if !keys.is_empty() {
+            self.write_record(cx, &ReportRecord::Released(keys));
+        }
+    }
+
     pub(crate) fn write_record(&mut self, cx: &mut Cx<'_>, record: &ReportRecord<'_>) {
         let id = self.store.queue(self.index).identity().id;
         self.write(cx, &record.to_bytes(id, cx.now));

@@ -6,7 +6,7 @@ use tanda_model::settings::QueueSettings;
 use tanda_model::{KeyPart, Ordering};
 
 use crate::leader::queue::Queue;
-use crate::leader::queue::incoming::{Incoming, MessageKeys, Origin};
+use crate::leader::queue::incoming::{Incoming, MessageKeys};
 
 /// A key may be optional, so a few messages without it prove nothing.
 const MESSAGES_MIN: u64 = 10;
@@ -53,7 +53,7 @@ impl KeyMatches {
     #[inline]
     pub(crate) fn on_stored(queue: &mut Queue, new: &Incoming<'_>, key: &str, keys: &MessageKeys) {
         let is_set = Self::settings_of(queue.settings());
-        if is_set == [false; 3] || new.origin != Origin::Published || new.parked.is_some() {
+        if is_set == [false; 3] || !new.origin.is_new() || new.parked.is_some() {
             return;
         }
         let has_keys = [!key.is_empty(), keys.group.is_some(), keys.dedup.is_some()];

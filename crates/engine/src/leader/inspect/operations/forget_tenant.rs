@@ -15,6 +15,7 @@ use crate::leader::store::dedup_keys::DedupKeys;
 use crate::leader::store::job_batches::JobBatchLog;
 use crate::leader::store::reports::ReportLog;
 use crate::record::job_batch::JobBatchNumber;
+use crate::record::report::{Role, Row};
 use crate::state::queue::dedup::window_end;
 
 /// The keys that a slice examines, and the histories that it forgets.
@@ -117,16 +118,24 @@ impl Forgetting {
         let queue = store.queue(index);
         let window_ms = queue.settings().dedup_window_ms;
         let slots = self.report_slots.by_ref().take(SLICE_ITEMS);
-        let keys = Vec::from_iter(slots.filter_map(|slot| {
+        let rows = slots.filter_map(|slot| {
             let table = queue.reports.as_ref()?;
-            let row = table.at(slot).filter(|it| !it.is_held)?;
-            (**table.accounts.tenant(row.account) == *self.request.fairness_key).then_some(row.key)
-        }));
+            let is_own =
+                |it: &&Row| **table.accounts.tenant(it.account) == *self.request.fairness_key;
+            table.at(slot).filter(is_own)
+        });
+        let (held, ended): (Vec<&Row>, Vec<_>) = rows.partition(|it| it.is_held);
+        let keys = Vec::from_iter(ended.iter().map(|it| it.key));
+        // Their link goes, so nothing else would release these parts.
+        let parts = held.iter().filter(|it| it.role == Role::Part);
+        let parts = Vec::from_iter(parts.map(|it| it.key));
         // A job counts once, although it may have a deduplication key too.
         let has_key = |it: &&ReportKey| queue.dedup.find_unexpired(it.0, window_ms, cx.now);
         self.counts.keys += keys.iter().filter(|it| has_key(it).is_none()).count() as u64;
         if !self.request.dry_run {
-            ReportLog::new(store, index).forget(cx, keys);
+            let mut log = ReportLog::new(store, index);
+            log.release(cx, parts);
+            log.forget(cx, keys);
         }
     }
 

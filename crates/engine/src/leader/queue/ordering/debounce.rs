@@ -7,7 +7,7 @@ use tanda_model::settings::DebounceRule;
 use tanda_model::{EngineConfig, Millis};
 
 use crate::leader::queue::Queue;
-use crate::leader::queue::incoming::{Incoming, Origin};
+use crate::leader::queue::incoming::Incoming;
 use crate::state::queue::entries::{Entry, Location, Slot};
 
 /// Approximate memory of an entry in a tree.
@@ -101,7 +101,7 @@ impl<'a> Successor<'a> {
     ) -> Option<Self> {
         Some(Self {
             queue,
-            group: group.filter(|_| new.origin == Origin::Published)?,
+            group: group.filter(|_| new.origin.is_new())?,
             rule: *queue.settings().debounce.as_deref()?,
             fairness_key: new.fairness_key_in(queue),
             is_transient: new.is_transient_in(queue) && !config.is_replicated,
