@@ -99,7 +99,7 @@ sim: ## every mode of the simulator on 100 fresh seeds, on SEEDS=0..10000, or on
 ifeq ($(origin DURATION),command line)
 	python3 tools/sim/campaign/campaign.py $(SIM) --duration "$(DURATION)" $(OPTIONS)
 else
-	for mode in '' --cluster --liveness --differential --pairs --shares --costs --ageing --restores --batches; do \
+	for mode in '' --cluster --liveness --differential --pairs --shares --costs --ageing --restores --batches --reports; do \
 		echo $(SIM) $$mode; $(SIM) $$mode --seeds $(SEEDS) || exit; done
 endif
 
@@ -198,6 +198,7 @@ lint-sdks:
 	$(call in_each,$(SDKS) conformance,lint)
 	$(EXAMPLE) lint
 	$(MAKE) -C examples/guides lint
+	$(MAKE) -C examples/documents lint
 	$(BENCH_JOBS) lint
 	for folder in $(TYPED_PYTHON); do (cd $$folder && "$(CURDIR)/target/sdk/python/venv/bin/mypy") || exit; done
 
@@ -245,6 +246,7 @@ fix: $(CLIENTS)/installed ui/node_modules/installed ## format, and apply the fix
 	$(call in_each,$(SDKS) conformance,fix)
 	$(EXAMPLE) fix
 	$(MAKE) -C examples/guides fix
+	$(MAKE) -C examples/documents fix
 	$(SITE) fix
 	$(BENCH_JOBS) fix
 	$(CARGO) fmt --all

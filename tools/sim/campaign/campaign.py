@@ -25,6 +25,7 @@ WEIGHTS = {
     "--ageing": 1,
     "--restores": 1,
     "--batches": 1,
+    "--reports": 1,
 }
 PROGRESS_SECONDS = 60
 

@@ -203,6 +203,8 @@ canaries! {
     ForgottenHeldJobs,
     /// A worker's new subscription does not resume its former one.
     ForgottenResumptions,
+    /// An acknowledgement loses its result.
+    LostResults,
 }
 
 impl Canary {

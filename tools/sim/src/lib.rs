@@ -34,6 +34,7 @@ pub mod job_batches;
 mod liveness;
 pub mod pairs;
 mod random;
+pub mod reports;
 pub mod restores;
 pub mod round_trips;
 #[doc(hidden)]

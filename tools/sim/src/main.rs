@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use tanda_sim::pairs::{self, PairCounts};
 use tanda_sim::shares::{self, ShareCounts};
 use tanda_sim::{
-    Canary, Coverage, Failure, Options, ageing, costs, differential, job_batches, restores, run,
+    Canary, Coverage, Failure, Options, ageing, costs, differential, job_batches, reports,
+    restores, run,
 };
 
 const USAGE: &str = "\
@@ -24,6 +25,7 @@ usage: tanda-sim [OPTIONS]
   --ageing       compares a broker after months of use with a new one that holds the same
   --restores     restores one queue from a backup, beside failing jobs and with crashes
   --batches      closes and cancels job batches during crashes, leader changes and moves
+  --reports      stores results, errors and links during crashes, moves, an erasure and a restore
   --shards N     data groups per node of a cluster (default: 1 or 2, by the seed)
   --seeds A..B   runs the seeds from A up to B, B left out (default 0..100); A.. has no end.
                  With faults, a range of 100 or more continues while a check has run too seldom
@@ -59,6 +61,7 @@ enum Test {
     Ageing,
     Restores,
     Batches,
+    Reports,
 }
 
 #[derive(Default)]
@@ -109,6 +112,7 @@ impl Summary {
             Test::Ageing => ageing::run(seed, &arguments.options),
             Test::Restores => restores::run(seed, &arguments.options),
             Test::Batches => job_batches::run(seed, &arguments.options),
+            Test::Reports => reports::run(seed, &arguments.options),
             Test::Differential => self.compare(seed, &arguments.options),
             Test::Faults => self.simulate(seed, arguments),
         };
@@ -177,7 +181,8 @@ impl Summary {
             | Test::Costs
             | Test::Ageing
             | Test::Restores
-            | Test::Batches => Vec::new(),
+            | Test::Batches
+            | Test::Reports => Vec::new(),
         }
     }
 
@@ -250,6 +255,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
             "--ageing" => parsed.test = Test::Ageing,
             "--restores" => parsed.test = Test::Restores,
             "--batches" => parsed.test = Test::Batches,
+            "--reports" => parsed.test = Test::Reports,
             "--shards" => parsed.options.shards = Some(arguments.next()?.parse().ok()?),
             "--plain" => parsed.options.draws_settings = false,
             "--confirms" => parsed.options.crashes_after_confirms = true,

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use tanda_cluster::{Member, MemberConfig, Packet, ReplicaCommand};
 use tanda_engine::Status;
 use tanda_model::{ClusterView, ConnId, Event, GroupId, Millis, NodeId, OwnState, Request};
-use tanda_node::{Node, NodeConfig};
+use tanda_node::{Node, NodeConfig, Restore};
 use tanda_wal::mem_disk::MemDisk;
 
 use super::pair_canary;
@@ -152,6 +152,27 @@ impl Broker {
         Ok(())
     }
 
+    /// Replaces all nodes with a single one that has the records of a backup.
+    pub(crate) fn restore(&mut self, records: &[Vec<u8>]) -> Check {
+        (self.layout.nodes, self.layout.shards) = (1, 0);
+        self.shards.clear();
+        self.packets.clear();
+        let (files, config) = (MemDisk::new(0), self.member_config(0).node.log);
+        self.disks = [((0, GroupId::META), (files.clone(), config.log_id))].into();
+        let disk = Arc::new(SimDisk::new(files, Canary::None));
+        let restored = Restore::begin(disk, config).and_then(|mut log| {
+            records.iter().try_for_each(|it| log.push(it).map(drop))?;
+            log.finish()
+        });
+        restored.map_err(|it| stuck(&format!("a backup cannot be restored: {it}")))?;
+        self.start_nodes()
+    }
+
+    /// By node and group.
+    pub(crate) fn disks(&self) -> impl Iterator<Item = ((usize, GroupId), &MemDisk)> {
+        self.disks.iter().map(|(key, it)| (*key, &it.0))
+    }
+
     pub(crate) fn bytes_read_at_start(&self, node: usize, group: GroupId) -> u64 {
         let shard = self.shards.get(&(node, group));
         shard.map_or(u64::MAX, |it| it.bytes_read_at_start)
@@ -248,6 +269,7 @@ impl Broker {
 
     pub(crate) fn submit(&mut self, node: usize, mut request: Request) {
         canary::strip(self.canary, &mut request);
+        canary::workers::strip(self.canary, &mut request);
         let is_disk_slow = self.latency.data_sync_ms + self.latency.read_ms > 0;
         pair_canary::strip(self.canary, &mut request, is_disk_slow);
         let now = self.now;

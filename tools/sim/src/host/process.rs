@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use tanda_cluster::{BackupOwner, BackupPhase, Member, PhaseResult};
 use tanda_model::{ApiKeyTable, Millis, QuotaTable, ScriptRun};
-use tanda_node::{BackgroundJob, BackgroundOutcome, BackupRefused, FetchJob, FetchOutcome, Node};
+use tanda_node::{
+    BackgroundJob, BackgroundOutcome, BackupRefused, CompactionStatus, FetchJob, FetchOutcome, Node,
+};
 use tanda_wal::{FlushJob, FlushOutcome};
 
 use crate::disk::SimDisk;
@@ -117,6 +119,20 @@ impl Process {
         match self {
             Self::Single(node) => Some(node.store_mut().take_backup()?.map(Some)),
             Self::Member(member) => member.maintenance().take_backup(),
+        }
+    }
+
+    pub(crate) fn begin_compaction(&mut self, now: Millis) {
+        match self {
+            Self::Single(node) => _ = node.store_mut().compactor().begin(),
+            Self::Member(member) => _ = member.maintenance().begin_compaction(now),
+        }
+    }
+
+    pub(crate) fn compaction(&mut self) -> Option<CompactionStatus> {
+        match self {
+            Self::Single(node) => node.store_mut().compactor().status(),
+            Self::Member(member) => member.maintenance().compaction(),
         }
     }
 

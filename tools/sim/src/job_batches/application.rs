@@ -5,17 +5,16 @@ use tanda_model::manage::browse::{Filter, MessageState, OpenRedrive, Peeked, Red
 use tanda_model::manage::job_batches::{BlockJobBatch, CloseJobBatchStrictly, JobBatchState};
 use tanda_model::settings::{Changes, Setting, SettingValue};
 use tanda_model::{
-    AdminCall, Event, GetSpec, PublishItem, PublishResult, QueueEvent, QueueRequest, Reclassify,
-    Request, SettleBatch, SettleItem, Settlement, Span, Take, VhostId,
+    AdminCall, GetSpec, PublishItem, QueueRequest, Reclassify, Request, SettleBatch, SettleItem,
+    Settlement, Span, Take, VhostId,
 };
 
 use super::disruption::Disruption;
 use super::requests::{Jobs, batch_ref};
 use super::{Fate, HEADER, Model, Observation, SOURCE, TARGET};
 use crate::Canary;
-use crate::failure::{Check, Violation, ensure};
+use crate::failure::{Check, Violation};
 use crate::faultless::{Client, held_in};
-use crate::invariants::protocol;
 use crate::invariants::recovers::stuck;
 use crate::random::Random;
 use crate::settings::{Listing, Operation};
@@ -118,31 +117,24 @@ impl<'a> Application<'a> {
     }
 
     fn publish(&mut self) -> Check {
-        let request = self.draw_jobs(PublishItem::default());
-        let reply = self
-            .disruption()
-            .send(|reply| Request::Queue(reply, request.clone()))?;
-        let is_stored = matches!(&reply, Event::Queue(_, QueueEvent::Published(all))
-            if !all.iter().any(|it| matches!(it, PublishResult::Refused(_))));
-        ensure(is_stored, protocol::NAME, || {
-            format!("a publish fails with {reply:?}")
-        })?;
+        let jobs = self.draw_jobs(PublishItem::default());
+        self.disruption().publish(jobs)?;
         self.check(None)
     }
 
     fn lose_transient_jobs(&mut self) -> Check {
-        let request = self.draw_jobs(PublishItem {
+        let jobs = self.draw_jobs(PublishItem {
             transient: true,
             ..PublishItem::default()
         });
-        self.client.send(request)?;
+        self.client.send(jobs.into_request())?;
         self.check(None)?;
         self.disruption().crash()?;
         self.check(Some(Fate::Failed))
     }
 
     /// The names repeat, so jobs also join closed batches and start successors.
-    fn draw_jobs(&mut self, mut template: PublishItem) -> QueueRequest {
+    fn draw_jobs(&mut self, mut template: PublishItem) -> Jobs {
         let mut jobs = Jobs::default();
         for _ in 0..self.random.between(1, 2) {
             let tenant = self.random.pick(&["", "acme"]).unwrap_or(&"");
@@ -157,7 +149,7 @@ impl<'a> Application<'a> {
         }
         self.client
             .note(|| format!("publishes up to {}", self.last_tag));
-        jobs.into_request()
+        jobs
     }
 
     fn work(&mut self) -> Check {
@@ -267,13 +259,7 @@ impl<'a> Application<'a> {
 
     /// The next check reveals a refusal.
     fn call(&mut self, call: impl AdminCall) -> Check {
-        let request = call.into_request();
-        let reply = self.disruption().send(|reply| Request::Admin {
-            reply,
-            request: request.clone(),
-        })?;
-        self.client.note(|| format!("{request:?}: {reply:?}"));
-        Ok(())
+        self.disruption().ask(call).map(drop)
     }
 
     const fn disruption(&mut self) -> Disruption<'_, 'a> {

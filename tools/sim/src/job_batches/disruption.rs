@@ -1,24 +1,30 @@
 //! Sends a request while a queue moves or nodes crash.
 
-use tanda_model::{Event, GroupRequest, ReplyTo, Request, VhostId};
+use core::fmt::Debug;
+
+use tanda_model::{
+    AdminCall, Event, GroupRequest, PublishResult, QueueEvent, ReplyTo, Request, VhostId,
+};
 use tanda_wal::mem_disk::MemDisk;
 
+use super::requests::Jobs;
 use super::{SOURCE, TARGET};
 use crate::failure::{Check, Violation};
 use crate::faultless::Client;
+use crate::invariants::recovers::stuck;
 use crate::random::Random;
 
 /// Long enough for an election.
 const ELECTION_MS: u64 = 4_000;
 
-pub(super) struct Disruption<'a, 'b> {
-    pub(super) client: &'a mut Client<'b>,
-    pub(super) random: &'a mut Random,
+pub(crate) struct Disruption<'a, 'b> {
+    pub(crate) client: &'a mut Client<'b>,
+    pub(crate) random: &'a mut Random,
 }
 
 impl Disruption<'_, '_> {
     /// Like an application, repeats the request if a fault has preceded its reply.
-    pub(super) fn send(
+    pub(crate) fn send(
         &mut self,
         request: impl Fn(ReplyTo) -> Request,
     ) -> Result<Event, Violation> {
@@ -45,8 +51,47 @@ impl Disruption<'_, '_> {
         self.client.request(request)
     }
 
+    /// Ignores a refusal, which can be the reply to a repeated request.
+    pub(crate) fn ask<C: AdminCall>(&mut self, call: C) -> Result<Option<C::Reply>, Violation> {
+        let request = call.into_request();
+        let event = self.send(|reply| Request::Admin {
+            reply,
+            request: request.clone(),
+        })?;
+        self.client.note(|| format!("{request:?}: {event:?}"));
+        let Event::Admin { reply, .. } = event else {
+            return Ok(None);
+        };
+        Ok(C::from_reply(*reply))
+    }
+
+    /// For a request that must succeed.
+    pub(crate) fn call<T: Debug, E: Debug>(
+        &mut self,
+        call: impl AdminCall<Reply = Result<T, E>>,
+    ) -> Result<T, Violation> {
+        match self.ask(call)? {
+            Some(Ok(it)) => Ok(it),
+            other => Err(stuck(&format!("a request fails with {other:?}"))),
+        }
+    }
+
+    /// No job may be refused.
+    pub(crate) fn publish(&mut self, jobs: Jobs) -> Result<Vec<PublishResult>, Violation> {
+        let request = jobs.into_request();
+        let is_refused = |it: &PublishResult| matches!(it, PublishResult::Refused(_));
+        let event = self.send(|reply| Request::Queue(reply, request.clone()))?;
+        self.client.note(|| format!("{event:?}"));
+        if let Event::Queue(_, QueueEvent::Published(all)) = &event
+            && !all.iter().any(is_refused)
+        {
+            return Ok(all.to_vec());
+        }
+        Err(stuck(&format!("a publish fails with {event:?}")))
+    }
+
     /// One node or all stop after a moment.
-    pub(super) fn crash(&mut self) -> Check {
+    pub(crate) fn crash(&mut self) -> Check {
         self.client.pass(self.random.length(32) as u64 - 1)?;
         let count = self.client.broker.nodes();
         let first = self.random.index(count);

@@ -2,7 +2,7 @@
 //! snapshots, leader changes and moves (`docs/development/internals/simulator.md`).
 
 mod application;
-mod disruption;
+pub(crate) mod disruption;
 mod model;
 mod observation;
 pub(crate) mod requests;
@@ -32,13 +32,7 @@ const STEPS: u64 = 40;
 /// A violated invariant or a panic.
 pub fn run(seed: u64, options: &Options) -> Result<(), Box<Failure>> {
     run_steps(seed, options, |step, trace| {
-        let mut layout = match seed % 3 {
-            0 => Layout::new(1, 0),
-            1 => Layout::new(1, 2),
-            _ => Layout::new(3, 1),
-        };
-        layout.configure = configure;
-        let client = Client::connect(Broker::start(seed, layout, options.canary)?, trace)?;
+        let client = Client::connect(Broker::start(seed, layout(seed), options.canary)?, trace)?;
         let random = Random::stream(seed, "batches");
         let mut application = Application::create(client, random, options.canary)?;
         while *step < STEPS {
@@ -47,6 +41,16 @@ pub fn run(seed: u64, options: &Options) -> Result<(), Box<Failure>> {
         }
         application.finish()
     })
+}
+
+pub(crate) const fn layout(seed: u64) -> Layout {
+    let mut layout = match seed % 3 {
+        0 => Layout::new(1, 0),
+        1 => Layout::new(1, 2),
+        _ => Layout::new(3, 1),
+    };
+    layout.configure = configure;
+    layout
 }
 
 /// Pages most jobs, takes a snapshot every few steps, and cancels in small slices.

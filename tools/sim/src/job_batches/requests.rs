@@ -1,6 +1,7 @@
 //! Builds the requests about job batches.
 
 use tanda_model::manage::job_batches::{CloseJobBatch, FinalJob, JobBatchRef};
+use tanda_model::report::TRACK_HEADER;
 use tanda_model::{Form, PublishBatch, PublishItem, PublishTarget, QueueRequest, VhostId};
 
 use super::HEADER;
@@ -45,17 +46,35 @@ impl Jobs {
         cost: Option<String>,
         template: PublishItem,
     ) {
+        let key = tag.to_string();
+        // The checks of replicas and of replays then cover reports too.
+        let mut headers = vec![(HEADER, batch.name.clone()), (TRACK_HEADER, key.clone())];
+        headers.extend(cost.map(|it| (COST_HEADER, it)));
+        self.push(
+            [&batch.queue, &batch.fairness_key, &key],
+            tag,
+            headers,
+            template,
+        );
+    }
+
+    pub(crate) fn push(
+        &mut self,
+        [queue, tenant, idempotency_key]: [&str; 3],
+        tag: u64,
+        mut headers: Vec<(&str, String)>,
+        template: PublishItem,
+    ) {
         let data = &mut self.data;
         let start = data.len();
-        let mut headers = vec![(HEADER, batch.name.clone()), (TAG_HEADER, tag.to_string())];
-        headers.extend(cost.map(|it| (COST_HEADER, it)));
+        headers.push((TAG_HEADER, tag.to_string()));
         encode_fila(data, &headers, b"job");
         self.items.push(PublishItem {
             form: Form::Fila,
             content: span(start..data.len()),
-            target: PublishTarget::Name(append(data, &batch.queue)),
-            fairness_key: append(data, &batch.fairness_key),
-            idempotency_key: Some(append(data, &tag.to_string())),
+            target: PublishTarget::Name(append(data, queue)),
+            fairness_key: append(data, tenant),
+            idempotency_key: Some(append(data, idempotency_key)),
             ..template
         });
     }

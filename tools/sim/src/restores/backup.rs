@@ -12,7 +12,7 @@ const BATCH_JOBS: usize = 40;
 const READY_MS_MAX: u64 = 60_000;
 
 /// `None` if the backup fails. The first node must have a replica of the group.
-pub(super) fn records_of(client: &mut Client<'_>, group: GroupId) -> Option<Vec<Vec<u8>>> {
+pub(crate) fn records_of(client: &mut Client<'_>, group: GroupId) -> Option<Vec<Vec<u8>>> {
     client.broker.wake((0, group))?.begin_backup().ok()?;
     for _ in 0..READY_MS_MAX / TICK_MS {
         client.pass(TICK_MS).ok()?;

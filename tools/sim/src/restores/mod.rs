@@ -1,7 +1,7 @@
 //! The restore test: interrupted and repeated restores of a queue leave each job of the backup in
 //! that queue or its dead-letter queue, once (`docs/development/internals/simulator.md`).
 
-mod backup;
+pub(crate) mod backup;
 mod operator;
 
 use std::collections::BTreeMap;

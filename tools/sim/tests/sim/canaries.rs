@@ -177,7 +177,7 @@ const IN_CLUSTER: &[(Canary, u64, u64, &[&str])] = &[
 /// A cluster commits transient messages and unconfirmed publishes like all others.
 const HARMLESS: &[Canary] = &[Canary::EarlyConfirms, Canary::TransientFire];
 
-/// These apply only to the pair, share, cost, ageing, restore or batch test.
+/// These apply only to the pair, share, cost, ageing, restore, batch or report test.
 const OF_OTHER_TESTS: &[Canary] = &[
     Canary::EqualWeights,
     Canary::IgnoredDeadLetters,
@@ -187,6 +187,7 @@ const OF_OTHER_TESTS: &[Canary] = &[
     Canary::KeptKeys,
     Canary::KeptPredecessors,
     Canary::LenientCloses,
+    Canary::LostResults,
     Canary::LoweredCredit,
     Canary::MergedGroups,
     Canary::ResetWeights,

@@ -7,6 +7,7 @@ mod costs;
 mod differential;
 mod job_batches;
 mod pairs;
+mod reports;
 mod restores;
 mod round_trips;
 mod search;

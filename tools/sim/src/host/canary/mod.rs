@@ -1,7 +1,7 @@
 //! Canaries: deliberate bugs between the sessions and the node.
 
 pub(super) mod timing;
-pub(super) mod workers;
+pub(crate) mod workers;
 
 use tanda_model::manage::browse::Filter;
 use tanda_model::manage::controls::{self, ControlChange};

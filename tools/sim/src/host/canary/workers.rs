@@ -1,4 +1,4 @@
-//! The canaries of the workers that resume their subscriptions.
+//! The canaries of the workers that name their deliveries, return results and resume subscriptions.
 
 use core::num::NonZeroU64;
 
@@ -6,7 +6,7 @@ use tanda_model::{QueueRequest, Request, SettleQueue, SubRequest};
 
 use crate::Canary;
 
-pub(in crate::host) fn strip(canary: Canary, request: &mut Request) {
+pub(crate) fn strip(canary: Canary, request: &mut Request) {
     if let Request::Queue(_, QueueRequest::Settle(batch)) = request
         && canary == Canary::UnnamedDeliveries
     {
@@ -14,6 +14,12 @@ pub(in crate::host) fn strip(canary: Canary, request: &mut Request) {
             if let SettleQueue::Owned { name, .. } = item.queue {
                 item.queue = SettleQueue::Name(name);
             }
+        }
+    } else if let Request::Queue(_, QueueRequest::Settle(batch)) = request
+        && canary == Canary::LostResults
+    {
+        for item in &mut batch.items {
+            item.settlement = item.settlement.without_value();
         }
     } else if let Request::Sub(_, request) = request
         && let SubRequest::Resume(_, resumption) = request
