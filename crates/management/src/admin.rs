@@ -1,6 +1,6 @@
 //! Admin requests to the running broker or to a dry run.
 
-use tanda_model::{AdminCall, Feature, PasswordChange};
+use tanda_model::{AdminCall, Feature, PasswordChange, settings::Setting};
 use tanda_runtime::{
     client::{ClientError, LocalClient},
     credentials::password,
@@ -24,6 +24,12 @@ pub(crate) trait Admin {
             }
             PasswordChange::Set(_) | PasswordChange::Keep | PasswordChange::Remove => Ok(()),
         }
+    }
+
+    /// Fails if the queue's leader may be unable to decode one of the settings.
+    fn check_settings(&self, mut all: impl Iterator<Item = Setting>) -> Result<(), NeedsFinalize> {
+        let unknown = all.find(|it| it.check_version(self.cluster_version()).is_err());
+        unknown.map_or(Ok(()), |it| self.require(Feature::Reports, it.name()))
     }
 
     /// Fails if the cluster version lacks `feature`, which the error calls `subject`.

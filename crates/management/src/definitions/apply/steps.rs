@@ -136,6 +136,9 @@ impl Change for QueueUpdate {
             name,
             changes,
         } = self.clone();
+        if let Err(error) = target.check_settings(changes.0.iter().map(|it| it.0)) {
+            return Ok(Err(error.into()));
+        }
         Ok(
             match target.ask(admin_call::OpenVhost { name: vhost }).await? {
                 Ok(vhost) => target

@@ -47,6 +47,10 @@ impl<T: Admin> QueueImport<'_, T> {
         if settings.is_empty() {
             return self.create().await;
         }
+        let all = settings.own.0.iter().chain(&settings.dead_letters.0);
+        if let Err(error) = self.target.check_settings(all.map(|it| it.0)) {
+            return Ok(Err(error.into()));
+        }
         if let Some(request) = self.request() {
             match self.target.ask(request).await? {
                 Err(CreateQueueError::AlreadyExists) => {}

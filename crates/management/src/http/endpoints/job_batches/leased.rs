@@ -39,7 +39,7 @@ impl JobPath {
 }
 
 pub(super) fn number(query: &Query<'_>, name: &str) -> Result<u32, Problem> {
-    let value = query.number(name)?.and_then(|it| it.try_into().ok());
+    let value = query.text(name).and_then(|it| it.parse().ok());
     value.ok_or_else(|| bad_query(format!("the query needs {name}, a number of 32 bits")))
 }
 

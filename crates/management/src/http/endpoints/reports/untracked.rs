@@ -23,7 +23,7 @@ use crate::http::views::outcome::meaning;
 const SHOW: Action = Action::Show {
     payload_bytes_max: 0,
 };
-const NO_RESULT: &str = "the job has no stored result; send it with `track`";
+const NO_RESULT: &str = "the job was sent without `track`, or its result is no longer kept";
 
 /// The report of a job that has left its queue, without its values.
 pub(super) fn ended(reason: DepartureReason) -> JobReport {

@@ -16,6 +16,7 @@ use crate::http::auth::{AuthContext, scope::Scope};
 use crate::http::protocol::{Problem, bad, changes::change};
 use crate::http::state::ApiState;
 use crate::{
+    admin::Admin,
     definitions::{Refusal, policy::preview},
     settings,
 };
@@ -247,6 +248,7 @@ impl<'a> Edit<'a> {
     }
 
     fn authorize_changes(&self, changes: &Changes) -> Result<(), Problem> {
+        (self.state.client).check_settings(changes.0.iter().map(|it| it.0))?;
         if changes.0.iter().any(|(setting, _)| setting.is_script()) {
             self.authorize(|it| it.authorize_scripts(self.name))?;
         }
