@@ -51,9 +51,9 @@ type reportStore interface {
 	cancel(ctx context.Context, job trackedJob, opts manage.CancelOptions) (bool, error)
 }
 
-// Inspect returns a job's present report. A job that was sent without [Track] has only a state.
-// The result and the error need the grant consume or track, and the other fields also accept an API
-// key with produce.
+// Inspect returns a job's present report. The result and the error need the grant consume or track,
+// and the other fields also accept an API key with produce. A job that was sent without [Track] has
+// only a state, which needs the grant consume.
 func (c *Client) Inspect(ctx context.Context, id TrackingID) (Report, error) {
 	job, err := id.parse()
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,7 +20,14 @@ const (
 	// maxSilence is three times the interval of the broker's empty lines.
 	maxSilence   = 15 * time.Second
 	maxLineBytes = 1 << 20
+	// The broker closes the connection, with all its watches, after a longer request.
+	maxRequestBytes = 4 << 10
 )
+
+// errLongHandle is a refusal, so the watch polls.
+var errLongHandle = &manage.Error{
+	Status: http.StatusRequestEntityTooLarge, Message: "the handle is too long for a watch",
+}
 
 // watchConn is one connection with the protocol tanda-reports (docs/reference/reports.md).
 type watchConn struct {
@@ -27,10 +35,10 @@ type watchConn struct {
 	fail        context.CancelCauseFunc
 	keptUntil   time.Time // No other connection replaces it before this time.
 	hasAnswered atomic.Bool
+	lastID      atomic.Uint64
 	wake        chan struct{} // Signals that unsent has lines.
 
 	mu     sync.Mutex
-	lastID uint64
 	active map[uint64]chan watchEvent // Each channel holds only the latest event.
 	unsent []byte
 }
@@ -38,6 +46,11 @@ type watchConn struct {
 type watchRequest struct {
 	ID     uint64 `json:"id"`
 	Handle string `json:"handle,omitzero"`
+}
+
+func (r watchRequest) line() []byte {
+	text, _ := json.Marshal(r) // A number and a string always have a JSON form.
+	return append(text, '\n')
 }
 
 type watchEvent struct {
@@ -72,7 +85,12 @@ func (c *watchConn) follow(ctx context.Context, job trackedJob, yield func(Repor
 	if c.alive.Err() != nil {
 		return context.Cause(c.alive)
 	}
-	id, events := c.add(job)
+	id := c.lastID.Add(1)
+	request := watchRequest{id, job.handle()}.line()
+	if len(request) > maxRequestBytes {
+		return errLongHandle
+	}
+	events := c.add(id, request)
 	defer c.remove(id)
 	for {
 		select {
@@ -90,14 +108,13 @@ func (c *watchConn) follow(ctx context.Context, job trackedJob, yield func(Repor
 	}
 }
 
-func (c *watchConn) add(job trackedJob) (uint64, <-chan watchEvent) {
+func (c *watchConn) add(id uint64, request []byte) <-chan watchEvent {
 	events := make(chan watchEvent, 1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.lastID++
-	c.active[c.lastID] = events
-	c.post(watchRequest{c.lastID, job.handle()})
-	return c.lastID, events
+	c.active[id] = events
+	c.post(request)
+	return events
 }
 
 func (c *watchConn) remove(id uint64) {
@@ -105,14 +122,13 @@ func (c *watchConn) remove(id uint64) {
 	defer c.mu.Unlock()
 	if c.active[id] != nil {
 		delete(c.active, id)
-		c.post(watchRequest{ID: id})
+		c.post(watchRequest{ID: id}.line())
 	}
 }
 
 // post needs the lock.
-func (c *watchConn) post(r watchRequest) {
-	line, _ := json.Marshal(r) // A number and a string always have a JSON form.
-	c.unsent = append(append(c.unsent, line...), '\n')
+func (c *watchConn) post(line []byte) {
+	c.unsent = append(c.unsent, line...)
 	link.Notify(c.wake)
 }
 

@@ -197,6 +197,19 @@ func TestARefusedWatchFailsWithTheErrorOfTheRoute(t *testing.T) {
 	})
 }
 
+func TestAHandleThatWouldCloseTheConnectionIsPolled(t *testing.T) {
+	simulateReports(t, func(t *testing.T, s *reportServer) {
+		s.answer = func(r *http.Request) string {
+			return map[string]string{"": `200 {"state":"failed"}`}[r.Header.Get("Upgrade")]
+		}
+		long := watched + TrackingID(strings.Repeat("x", maxRequestBytes))
+		state, err := s.client.Wait(t.Context(), long)
+		if synctest.Wait(); state != Failed || len((<-s.peers).requests) > 0 {
+			t.Error(state, err)
+		}
+	})
+}
+
 func TestWaitsPollABrokerWithoutReportsAndShareTheirUpgrades(t *testing.T) {
 	for _, refusal := range []string{
 		`404 {"error":{"code":"not_found"}}`, `409 {"error":{"code":"needs_finalize"}}`,
