@@ -9,6 +9,7 @@ export class MemoryBatch {
   readonly jobs: SentJob[] = [];
   final: SentJob | undefined;
   always = false;
+  isClosed = false;
   isCancelled = false;
 
   readonly #id: BatchId;
@@ -24,6 +25,7 @@ export class MemoryBatch {
     const completed = count("completed");
     let state: JobBatch["state"] = "finished";
     if (this.isCancelled) state = "cancelled";
+    else if (!this.isClosed) state = "open";
     else if (pending > 0) state = "closed";
     else if (this.final && !this.always && completed < total) state = "failed";
     const ended = { completed, failed: count("failed"), removed: count("cancelled") };

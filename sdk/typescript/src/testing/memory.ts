@@ -87,6 +87,7 @@ export class Memory implements Backend {
   }
 
   async closeBatch(batch: MemoryBatch, final: JobMessage | undefined, always = false) {
+    batch.isClosed = true;
     if (batch.isCancelled) batch.cancel();
     else if (final && !batch.final) {
       const { id } = await this.send(final);
