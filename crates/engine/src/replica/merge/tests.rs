@@ -194,15 +194,20 @@ fn a_salvage_pauses_only_the_schedules_of_unexpected_queues() {
 }
 
 #[test]
-fn a_salvage_drops_only_the_job_batches_of_unexpected_queues() {
+fn a_salvage_drops_only_the_job_batches_and_reports_of_unexpected_queues() {
     use crate::record::job_batch::{JobBatch, JobBatchRecord};
+    use crate::record::report::ReportRecord;
     let batch = JobBatch::new("acme", "doc", Millis(0));
-    let record = JobBatchRecord::Set(1, batch).to_bytes(QueueId(1), Millis(0));
-    let mut merge = Merge::for_salvage();
-    let copy = queue(1, "jobs", QueuePlacement::Copying);
-    let is_kept = [(META, plain(1, "jobs")), (ONE, copy)].map(|(group, queue)| {
-        let kept = push(&mut merge, group, &[shard(3, 1), queue, record.clone()]);
-        kept.iter().any(|it| it[0] == Kind::JobBatch as u8)
-    });
-    assert_eq!(is_kept, [true, false]);
+    for record in [
+        JobBatchRecord::Set(1, batch).to_bytes(QueueId(1), Millis(0)),
+        ReportRecord::Set(Vec::new()).to_bytes(QueueId(1), Millis(0)),
+    ] {
+        let mut merge = Merge::for_salvage();
+        let copy = queue(1, "jobs", QueuePlacement::Copying);
+        let is_kept = [(META, plain(1, "jobs")), (ONE, copy)].map(|(group, queue)| {
+            let kept = push(&mut merge, group, &[shard(3, 1), queue, record.clone()]);
+            kept.iter().any(|it| it[0] == record[0])
+        });
+        assert_eq!(is_kept, [true, false]);
+    }
 }

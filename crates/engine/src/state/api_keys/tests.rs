@@ -140,7 +140,7 @@ fn malformed_api_key_records_are_rejected() {
     assert!(apply(&mut api_keys(), &record).is_err(), "a lying count");
     ApiKeyRecord::Acl(ApiKeyId(1), [grant(Permission::Produce, "a")].into())
         .encode(&mut record, Millis(9));
-    record[26 + 12] = 4;
+    record[26 + 12] = 5;
     assert!(
         apply(&mut api_keys(), &record).is_err(),
         "unknown permission"

@@ -37,7 +37,10 @@ impl Broker {
 
     fn miss(&mut self) -> Option<MissCause> {
         let miss = self.on("s", Show).unwrap().progress.miss;
-        assert_eq!(self.work().stats.missed_schedules, u64::from(miss.is_some()));
+        assert_eq!(
+            self.work().stats.missed_schedules,
+            u64::from(miss.is_some())
+        );
         miss.map(|it| it.cause)
     }
 

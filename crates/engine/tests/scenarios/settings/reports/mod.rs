@@ -1,15 +1,41 @@
 //! Reports of tracked jobs. A job's name is also its key, and its queue is `jobs`.
 
+mod links;
+mod notices;
+mod storage;
+mod values;
+
 use tanda_model::manage::reports::{QueueName, Report, ShowReports};
 use tanda_model::report::{ReportKey, TRACK_HEADER};
-use tanda_model::{Event, MessageId, QueueEvent, QueueRequest, Request, Settlement, Span};
+use tanda_model::{
+    Event, GetSpec, MessageId, QueueEvent, QueueRequest, Request, Settlement, Span, Take,
+};
 
-use super::VHOST;
+use super::{VHOST, scripted};
 use crate::harness::{Msg, build, settle_batch};
 use crate::scenarios::broker::{Broker, CLIENT, job};
 
 pub(super) fn tracked(name: &str) -> Msg {
     job(name).header(TRACK_HEADER, name)
+}
+
+fn with_settings(settings: &str) -> Broker {
+    let mut b = scripted();
+    b.define_queue("dead", "").unwrap();
+    b.define_queue("jobs", &format!("queue-type=fila {settings}"))
+        .unwrap();
+    b
+}
+
+const fn abandonment(error: Span) -> Settlement {
+    Settlement::Abandon { error }
+}
+
+const fn failure(error: Span) -> Settlement {
+    Settlement::Fail {
+        error,
+        retry_after_ms: Some(0),
+    }
 }
 
 fn queue_name(name: &str) -> QueueName {
@@ -28,8 +54,17 @@ const fn completion(value: Span) -> Settlement {
 
 impl Broker {
     pub(super) fn complete_next(&mut self, result: &str) {
+        self.settle_next(result, completion);
+    }
+
+    fn settle_next(&mut self, text: &str, with: fn(Span) -> Settlement) {
         let id = self.lease_next();
-        assert!(self.settle_with(id, result, completion));
+        assert!(self.settle_with(id, text, with));
+    }
+
+    fn run_job(&mut self, job: Msg, result: &str) {
+        self.offer(job);
+        self.complete_next(result);
     }
 
     /// The values of those jobs that have one.
@@ -48,8 +83,8 @@ impl Broker {
     }
 
     fn lease_next(&mut self) -> MessageId {
-        let spec = tanda_model::GetSpec {
-            take: tanda_model::Take::Leased {
+        let spec = GetSpec {
+            take: Take::Leased {
                 max: 1,
                 lease_ms: None,
                 wait_ms: 0,
