@@ -1,5 +1,7 @@
 """Named jobs: a parent continues with parts and a final job, under one handle."""
 
+from urllib.parse import urlencode
+
 import pytest
 
 from suite.checks import has, until
@@ -60,7 +62,7 @@ def test_a_handle_follows_the_parts_and_the_final_job(jobs, broker):
     worker.assert_done(broker)
 
 
-def test_large_results_keep_the_order_of_the_parts(jobs):
+def test_large_results_keep_the_order_of_the_parts(jobs, broker, name):
     texts = "abcdefghijklmnopqrst"
     jobs.send("split")
     worker = jobs.start(*NAMES, concurrency=len(texts))
@@ -69,6 +71,18 @@ def test_large_results_keep_the_order_of_the_parts(jobs):
         worker.finish(run, result=run["args"]["text"] * 60_000)
     results = worker.part_results(worker.next(), "page").ok()["results"]
     assert [(it[0], len(it)) for it in results] == [(it, 60_000) for it in texts]
+
+    messages = f"tanda/queues/{name}/messages"
+    [final] = [it for it in broker.api(messages)["messages"] if "x-batch" in it["headers"]]
+    query = {
+        "attempt": 1,
+        "redrives": 0,
+        "from": 0,
+        "batch": final["headers"]["x-batch"],
+        "batch_queue": f"{name}-pages",
+    }
+    first_page = broker.api(f"{messages}/{final['id']}/part-results?{urlencode(query)}")
+    assert first_page["next"], "this scenario needs results that fill more than one page"
 
 
 @pytest.mark.also_fake

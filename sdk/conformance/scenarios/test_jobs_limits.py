@@ -87,6 +87,7 @@ def test_only_apply_queues_changes_a_queue_and_only_the_declared_limits(jobs, br
     assert limits_of(broker, name) == ({f"{name}.rate": 10, f"{name}.api": 7}, 2)
 
 
+@pytest.mark.also_fake
 def test_a_declaration_that_cannot_hold_is_refused(jobs, name):
     jobs.call("queue", name=name, running_per_tenant=1).ok()
     for declaration, advice in [

@@ -65,6 +65,7 @@ def test_a_schedule_sends_it_too(jobs, broker, name):
     has(worker.run()["args"], name="a", args=ARGS)
 
 
+@pytest.mark.also_fake
 def test_a_definition_refuses_a_job_of_another_queue(jobs, name):
     refused = jobs.call("define", name="b", queue=f"{name}-other", on_dead_letter="notify")
     assert "queue" in refused.error()["message"]
