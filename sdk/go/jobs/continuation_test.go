@@ -26,6 +26,8 @@ func continueWith(t *testing.T, parts []Entry, then Entry) (result string, err, 
 	partJob.Handle(worker, func(_ context.Context, job *Job[note]) (string, error) {
 		if job.Args.Text == "fails" {
 			return "", errEmpty
+		} else if job.Args.Text == "continues" {
+			return "", job.ContinueWith(nil, then)
 		}
 		return strings.ReplaceAll(job.Args.Text, "malformed", "\xff") + job.Tenant, nil
 	})
@@ -53,7 +55,9 @@ func partsOf(texts ...string) (parts []Entry) {
 
 func TestAParentHasTheOutcomeOfItsContinuation(t *testing.T) {
 	for want, parts := range map[string][]Entry{
-		"1t2t.":                         partsOf("1", "2"),
+		"1t2t.": partsOf("1", "2"),
+		`the job has failed: continuing the job "part": a part cannot`: partsOf("continues"),
+
 		".":                             nil,
 		"the job has failed: the text":  partsOf("1", "fails"),
 		"the job has failed: part 1: t": partsOf("1", "malformed"),

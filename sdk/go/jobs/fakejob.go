@@ -20,6 +20,7 @@ type fakeJob struct {
 	result       storedResult
 	failure      string
 	stop         context.CancelCauseFunc // Cancels the running handler.
+	isPart       bool
 	hasFreedKey  bool
 	continuation *fakeBatch
 	partOf       *fakeBatch // For the final job of a continuation, the batch with the parts.

@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 
@@ -38,6 +39,8 @@ func (f fakeRuns) continueWith(_ context.Context, d *fila.Delivery, next batch) 
 	parent := f.running[d]
 	if parent == nil || parent.state != Running {
 		return errFakeLeaseLost
+	} else if parent.isPart {
+		return fila.Permanent(errors.New("a part cannot continue; let the final job continue"))
 	} else if parent.depth > maxDepth {
 		return fila.Permanent(fmt.Errorf(
 			"a final job may continue only %d times; use more parts in each", maxDepth))
@@ -47,6 +50,9 @@ func (f fakeRuns) continueWith(_ context.Context, d *fila.Delivery, next batch) 
 	next.final.Headers[trackHeader] = next.id.Name + ":final"
 	b := &fakeBatch{id: next.id}
 	f.addToBatch(b, next)
+	for _, part := range b.jobs {
+		part.isPart = true
+	}
 	parent.continuation, b.final.partOf, b.final.depth = b, b, parent.depth+1
 	return nil
 }

@@ -66,12 +66,13 @@ func (r *Run) Progress(value any) error {
 	return nil
 }
 
-// ContinueWith returns a value for the handler to return as its error. The worker then sends the
-// parts and completes the job, and the job then runs once all parts have completed. Its result
-// becomes the result of this job.
+// ContinueWith returns a value for the handler to return as its error. The worker sends the parts,
+// and completes this job. The final job, then, runs once all parts have completed, and its result
+// becomes that of this job. A final job may continue in turn, but a part may not.
 //
-// The parts need one queue. They and then have this job's tenant, and cannot use [IdempotencyKey],
-// [Track] or [Batch]; nor can then use [Delay]. Otherwise, this job fails permanently.
+// The parts need one queue. All of the jobs have this job's tenant, and none can use
+// [IdempotencyKey], [Track] or [Batch]. The final job cannot use [Delay]. A mistake fails this job
+// permanently.
 func (r *Run) ContinueWith(parts []Entry, then Entry) error { return &continuation{parts, then} }
 
 // PartResults iterates over the results of a continuation's parts, in their order, for its final
