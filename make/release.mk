@@ -36,7 +36,7 @@ FAULTS ?= 100
 
 test-failover: clients $(if $(BROKER),,test-broker sdks) ## named jobs of all SDKs while nodes and workers fail: make test-failover FAULTS=20 SEED=7
 	PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=sdk/conformance $(if $(BROKER),TANDA="$(abspath $(BROKER))") $(CLIENTS)/bin/pytest tests/failover
-	PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=sdk/conformance $(CLIENTS)/bin/python tests/failover/main.py --faults "$(FAULTS)" \
+	PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=sdk/conformance:sdk/python/src $(CLIENTS)/bin/python tests/failover/main.py --faults "$(FAULTS)" \
 		$(if $(SEED),--seed "$(SEED)") $(if $(BROKER),--broker "$(BROKER)") $(OPTIONS)
 
 # The commit of release 0.1.6.

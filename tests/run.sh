@@ -171,7 +171,7 @@ test_sdks() {
 
 # The rate is low, because the step shares the cores. A killed worker would add a lease of 30 s.
 test_failover() {
-    export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=sdk/conformance
+    export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=sdk/conformance:sdk/python/src
     # shellcheck disable=SC2086
     "$bin/pytest" tests/failover && "$bin/python" tests/failover/main.py --seed 1 --faults 8 --rate 60 \
         --sdks rust $sdks python-asyncio --kinds {restart,kill,freeze}-node freeze-worker --logs "$logs/failover"

@@ -15,6 +15,7 @@ from pathlib import Path
 import report
 from checker import check
 from faults import Injector
+from handles import Handles
 from history import DeadLetter, History, Kind
 from load import Load
 from plan import Step, draw_plan
@@ -54,11 +55,13 @@ def _test(options: argparse.Namespace, nodes: int, plan: list[Step]) -> bool:
             servers = Servers(nodes, directory, cleanup)
             load = Load(options.rate, options.seed, history)
             load.start(options.sdks, servers, cleanup)
+            handles = Handles(servers, options.seed, cleanup)
             injector = Injector(servers, load, history)
             for step in plan:
                 fault = injector.apply(step)
                 print(f"{fault} took {fault.ended - fault.began:.1f} s", flush=True)
             _drain(servers, load, history)
+            print(handles.finish(), flush=True)
         except (AssertionError, OSError) as error:
             LOG.exception("the run ends early")
             problem = f"\nthe run has ended early: {error}"

@@ -3,8 +3,10 @@
 import pytest
 
 from broker import unpack
+from client import TIMEOUT_S
 from clients import Clients
 from test_configured_users import call
+from test_reports import Application
 
 # The entries that the fixture's node has applied, with a changed tag for `guest`.
 USERS = """
@@ -57,3 +59,19 @@ def test_batches_keep_their_rule_and_their_replaced_jobs(start_broker, tmp_path,
             clients.expect("done", name)
             clients.expect(f"{name}-debounced", "second")
             clients.expect("done", f"{name}-debounced")
+
+
+@pytest.mark.parametrize("source", ["data", "backup"])
+def test_reports_keep_their_values_and_their_links(start_broker, tmp_path, source):
+    unpack("reports-10", source, tmp_path)
+    broker = start_broker("--clock-trust-after-reboot=false", "--auth-enabled=false")
+    grants = [it["grants"] for it in broker.api("GET", "keys")]
+    assert grants == [[{"kind": "track", "pattern": it}] for it in ("early", "late")]
+    for name in ["early", "late"]:
+        with Application(broker, name) as jobs, jobs.start():
+            good = jobs.echo.handle_of(idempotency_key="good", tenant="acme")
+            bad = jobs.echo.handle_of(idempotency_key="bad news", tenant="acme")
+            parent = jobs.split.handle_of(idempotency_key="abc", tenant="acme")
+            assert jobs.result(good, timeout=TIMEOUT_S) == "good"
+            assert "bad news" in jobs.inspect(bad).error
+            assert jobs.result(parent, timeout=TIMEOUT_S) == "ABC"
