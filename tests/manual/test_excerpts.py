@@ -1,4 +1,4 @@
-"""Some guides quote the example application, which has its own tests."""
+"""Some guides quote the example applications, which have their own tests."""
 
 import re
 import textwrap
@@ -7,10 +7,10 @@ import pytest
 
 from pages import BLOCKS, DOCS, PAGES, RUN, Block
 
-GUIDES = ["outbox", "production", "results"]
-EXCERPTS = [it for it in BLOCKS if it.page in {f"guides/{name}.md" for name in GUIDES}]
+GUIDES = [f"guides/{it}.md" for it in ["outbox", "production", "recipes/documents"]]
+EXCERPTS = [it for it in BLOCKS if it.page in GUIDES and it.info != "sh"]
 RUN.update(EXCERPTS)
-SOURCE_LINK = re.compile(r"\]\(([./]+/examples/webhooks/[\w/]+\.(?:json|py|sql))\)")
+SOURCE_LINK = re.compile(r"\]\(([./]+/examples/[\w/]+\.(?:json|py|sql|ts))\)")
 
 
 @pytest.mark.parametrize("block", EXCERPTS, ids=lambda block: block.page)
