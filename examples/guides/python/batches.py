@@ -26,7 +26,7 @@ def send(upload: str) -> None:
 
 def print_progress(upload: str) -> None:
     if batch := jobs.batch(convert, upload, tenant="acme").counts():
-        print(f"{batch.total - batch.pending} of {batch.total} jobs have ended")
+        print(f"{batch.completed} of {batch.total} jobs have completed")
 
 
 def cancel(upload: str) -> None:

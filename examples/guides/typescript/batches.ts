@@ -14,7 +14,7 @@ async function send(upload: string): Promise<void> {
 
 async function printProgress(upload: string): Promise<void> {
   const batch = await jobs.batch(convert, upload, { tenant: "acme" }).counts();
-  if (batch) console.log(`${batch.total - batch.pending} of ${batch.total} jobs have ended`);
+  if (batch) console.log(`${batch.completed} of ${batch.total} jobs have completed`);
 }
 
 async function cancel(upload: string): Promise<void> {

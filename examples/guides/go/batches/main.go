@@ -33,7 +33,7 @@ func printProgress(ctx context.Context, client *jobs.Client, upload string) erro
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%d of %d jobs have ended\n", batch.Total-batch.Pending, batch.Total)
+	fmt.Printf("%d of %d jobs have completed\n", batch.Completed, batch.Total)
 	return nil
 }
 
