@@ -6,7 +6,7 @@ use tanda_engine::{Engine, Replica};
 use tanda_model::{
     AdminRequest, ConnId, ConnRequest, DeliveryDurability, EngineConfig, Event, KeyKind, KeyPart,
     Lsn, MaxLength, Millis, MissingOrderingKey, Ordering, Overflow, QueueEvent, QueueSpec,
-    Rebalancing, Request, Settlement, VhostId,
+    Rebalancing, Request, Settlement, Span, VhostId,
 };
 
 use super::journal::MemJournal;
@@ -148,13 +148,18 @@ fn clear(driver: &mut Driver) {
 
 /// Returns the first delivery as unsent, and settles the others in varying ways.
 fn settle(driver: &mut Driver) {
+    // The first letter of the queue's name.
+    let value = Span { start: 0, len: 1 };
     let settlements = [
-        Settlement::Ack,
+        Settlement::Complete {
+            value,
+            is_missing: false,
+        },
         Settlement::Requeue,
         Settlement::Extend { by_ms: 2_000 },
         Settlement::Reject,
         Settlement::Fail {
-            error: tanda_model::Span::default(),
+            error: value,
             retry_after_ms: Some(30),
         },
     ];

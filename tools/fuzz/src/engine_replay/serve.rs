@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use tanda_engine::Engine;
+use tanda_model::report::{ON_DEAD_LETTER_HEADER, TRACK_HEADER};
 use tanda_model::{
     AdminRequest, ConnId, ConnLimits, ConnRequest, DeliveryBatch, Event, LeaseMode, MessageId,
     Millis, Output, PublishBatch, PublishItem, PublishTarget, QueueEvent, QueueRequest, ReplyTo,
@@ -144,7 +145,12 @@ impl Driver {
                 target: PublishTarget::Name(put(&mut data, message.queue.as_bytes())),
                 content: {
                     let mut content = Vec::new();
-                    let headers = [("k", message.header)];
+                    let mark = match message.key {
+                        "x" => Some((TRACK_HEADER, message.queue)),
+                        "y" => Some((ON_DEAD_LETTER_HEADER, "notify")),
+                        _ => None,
+                    };
+                    let headers = Vec::from_iter([("k", message.header)].into_iter().chain(mark));
                     let written = encode_content(&mut content, headers, b"payload");
                     assert_eq!(written, Ok(()));
                     put(&mut data, &content)

@@ -10,7 +10,7 @@ fn the_base_log_has_every_record_kind() {
         .filter_map(|record| record.first().copied())
         .collect();
     // Kinds 13, 14 and 16 occur only in snapshots.
-    let expected = (1..=12).chain([15, 28]).collect();
+    let expected = (1..=12).chain([15, 28, 54]).collect();
     assert!(kinds.is_superset(&expected), "{kinds:?}");
 }
 

@@ -5,13 +5,14 @@ mod producer;
 
 use tanda_model::{
     ConnRequest, Content, DeliveryBatch, Event, LeaseMode, MessageId, QueueEvent, QueueRequest,
-    Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubscribeSpec,
+    Request, SettleBatch, SettleItem, SettleQueue, Settlement, SubscribeSpec,
 };
 
 use self::producer::{Call, Producer};
 use super::Cx;
 use super::settings::connection::Connection;
 use crate::Canary;
+use crate::clients::settings::requests::append;
 use crate::failure::{Check, Violation};
 use crate::faultless::held_in;
 use crate::history::batches::{BatchHistory, QUEUES};
@@ -156,8 +157,13 @@ impl BatchClient {
     }
 
     fn settle(&mut self) {
-        let (error, is_draining) = (Span::default(), self.phase == Phase::Drain);
-        let mut batch = SettleBatch::default();
+        let is_draining = self.phase == Phase::Drain;
+        let mut data = Vec::new();
+        let (value, error) = (append(&mut data, "result"), append(&mut data, "error"));
+        let mut batch = SettleBatch {
+            data: data.into(),
+            ..SettleBatch::default()
+        };
         for (tag, queue, id) in self.held.drain(..) {
             let settlement = match self.random.below(10) {
                 _ if is_draining => Settlement::Ack,
@@ -165,10 +171,14 @@ impl BatchClient {
                 0 => continue,
                 1 => Settlement::Requeue,
                 2 => Settlement::Abandon { error },
+                3..7 => Settlement::Complete {
+                    value,
+                    is_missing: false,
+                },
                 _ => Settlement::Ack,
             };
             self.history.jobs.entry(tag).and_modify(|it| {
-                it.is_acked |= settlement == Settlement::Ack;
+                it.is_acked |= settlement.without_value() == Settlement::Ack;
                 it.is_settled |= settlement != Settlement::Requeue;
             });
             batch.items.push(SettleItem {

@@ -239,6 +239,7 @@ fn settings(queue: &str, throttle: Throttle, canary: Canary) -> Values {
         ),
         (Setting::BatchRetention, Some(RETENTION_MS.into())),
         (Setting::DedupWindow, Some(RETENTION_MS.into())),
+        (Setting::MaxResults, Some(20_u64.into())),
         (Setting::CostHeader, Some(cost_header.into())),
         (Setting::Fairness, Some("cost".into())),
         (Setting::Throttles, Throttle::setting(&[throttle])),
