@@ -93,6 +93,19 @@ test("an invalid continuation fails its job for good", async () => {
   }
 });
 
+test("a part cannot continue, and a final job only 16 times", async () => {
+  for (const [parts, runs, problem] of [
+    [[split.entry({})], 2, /a part cannot continue/],
+    [[], 17, /at most 16 times/],
+  ]) {
+    const jobs = new TestJobs();
+    await jobs.send(split, {});
+    const handler = split.handle((_, job) => job.continueWith(parts, split.entry({})));
+    await assert.rejects(jobs.drain([handler]), problem);
+    assert.equal(jobs.sent[runs - 1].state, "failed");
+  }
+});
+
 test("onDeadLetter gets the tenant, the name, the arguments and the error", async () => {
   const alert = defineJob("alert");
   const scan = defineJob("scan", { onDeadLetter: alert });

@@ -85,8 +85,8 @@ export interface JobsOptions extends Pick<ClientOptions, "token" | "log" | "onSt
   /** The client's name in lists of connections and in histories. Default: `HOST:PID`. */
   name?: string;
   /**
-   * How long a call waits for a connection, or for a cluster's leader. For a send, this includes the
-   * request for the queue's settings and the creation of the queue. Default: 10,000.
+   * How long a call waits for a connection, or for a cluster's leader. For a send, this includes
+   * the request for the queue's settings and the creation of the queue. Default: 10,000.
    */
   waitMs?: number;
   /** The first middleware is the outermost. */
@@ -255,7 +255,7 @@ export interface JobStatus {
   error?: string;
 }
 
-/** What `Jobs.inspect` has found. In its JSON, an integer that a number would round is a `bigint`. */
+/** What `Jobs.inspect` has found. An integer that a number would round is a `bigint`. */
 export interface JobReport extends JobStatus {
   /** The latest value of the running attempt. */
   progress?: unknown;

@@ -304,8 +304,10 @@ export class Management {
   async closeJobBatch(
     queue: string,
     name: Key,
-    { finalJob, allowEmpty, duplicates, ...options }: model.CloseJobBatchOptions = {},
+    given: model.CloseJobBatchOptions = {},
   ): Promise<model.JobBatch> {
+    // In the signature, the internal `duplicates` would break the declaration file.
+    const { finalJob, allowEmpty, duplicates, ...options } = given;
     const path = this.#batchPath(queue, name, options, "/close");
     const body = { ...toClosingRequest(finalJob, allowEmpty), duplicates };
     return toJobBatch(await this.#http.request("POST", path, options.signal, body));

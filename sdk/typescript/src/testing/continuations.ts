@@ -30,8 +30,10 @@ export class MemoryContinuations implements ContinuationStore {
     const parent = this.#jobOf(delivery);
     const depth = (this.#depths.get(parent) ?? 0) + 1;
     if (depth > DEPTH_MAX) {
-      const problem = `a job can continue at most ${DEPTH_MAX} times; send a new job instead`;
-      throw permanent(new ManagementError(400, "bad_request", problem));
+      throw invalid(`a job can continue at most ${DEPTH_MAX} times; send a new job instead`);
+    }
+    if (this.links.values().some((it) => it.jobs.includes(parent))) {
+      throw invalid("a part cannot continue; let the final job continue instead");
     }
     const name = `continuation-${parent.id}`;
     const batch = memory.batch({ queue, name, tenant: parent.tenant });
@@ -66,4 +68,8 @@ export class MemoryContinuations implements ContinuationStore {
     const job = this.#memory.sent.find((it) => it.id === id) as SentJob;
     return job.message.queue === queue ? job : (this.#memory.deadLetters.get(job) as SentJob);
   }
+}
+
+function invalid(problem: string): Error {
+  return permanent(new ManagementError(400, "bad_request", problem));
 }
