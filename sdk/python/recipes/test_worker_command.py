@@ -7,7 +7,7 @@ import signal
 import time
 
 import pytest
-from demo.process import wait_until
+from demo.process import TIMEOUT_S, wait_until
 from worker.deployment import wait_for_end
 
 PAGE = "../python-workers.md"
@@ -25,6 +25,18 @@ def test_without_processes_the_command_runs_the_jobs_itself(app, target):
     app.touch("open")
     assert app.exit_status() == 0
     app.wait_until_empty()
+
+
+def test_processes_report_progress_and_keep_results_when_they_are_replaced(app):
+    double = app.jobs.declare("double", queue=app.queue)(lambda job, number: None)
+    split = app.jobs.declare("split", queue=app.queue)(lambda job, count: None)
+    app.jobs.management.ensure_queue(app.queue, {"batch-header": "tanda-batch"}, update=True)
+    app.start("app:jobs", "--processes=1", "--max-jobs=3")
+    handle = double.options(track=True).send(21).handle
+    assert next(it for it in app.jobs.watch(handle, TIMEOUT_S) if it.progress).progress == 21
+    app.touch("open")
+    assert app.jobs.result(handle, timeout=TIMEOUT_S) == 42
+    assert app.jobs.result(split.options(track=True).send(4).handle, timeout=TIMEOUT_S) == 12
 
 
 @both_kinds

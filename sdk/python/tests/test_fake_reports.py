@@ -258,6 +258,13 @@ def test_a_job_continues_at_most_16_times(jobs, fake):
     assert len(fake.sent) == 17
 
 
+def test_a_part_cannot_continue(jobs, fake):
+    nested = jobs.define("a")(lambda job: job.continue_with([nested.message()], nested.message()))
+    with pytest.raises(tanda.PermanentError, match="a part cannot continue"):
+        run(fake, nested)
+    assert [it.state for it in fake.sent] == ["completed", "failed", "waiting"]
+
+
 def test_asyncio_handlers_continue_and_are_cancelled():
     jobs = tanda.AsyncJobs()
 

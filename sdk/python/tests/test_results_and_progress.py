@@ -1,11 +1,10 @@
 """What a worker adds to its acks and renewals, against a scripted peer."""
 
 import struct
-import threading
 from time import monotonic
 
 import pytest
-from peer import TIMEOUT, fila_frame, lease_times, peer, until
+from peer import fila_frame, lease_times, peer, until
 
 import tanda
 from tanda.fila import _wire as wire
@@ -36,7 +35,9 @@ class Broker:
                 elif op in (Op.ACK, Op.EXTEND_LEASE):
                     size = self._record(op, body) * (1 if op == Op.ACK else 9)
                     if op == until_op == Op.ACK:
-                        return
+                        if len(self.acks) == len(jobs):
+                            return
+                        continue
                     link.send(fila_frame(op + 1, request_id, body[:4] + bytes(size)))
                     if op == until_op:
                         return
@@ -83,36 +84,37 @@ def work(handler, scripts, condition):
         until(condition)
 
 
-def test_only_a_tracked_job_has_a_result():
+def test_the_ack_of_an_untracked_job_has_no_value():
     broker = Broker()
     work(lambda job: object(), [broker.script(UNTRACKED)], lambda: broker.acks)
     assert broker.acks == {0: [...]}
-    broker, results = Broker(), [[1], "ignored", None, object()]
-    script = broker.script(TRACKED, UNTRACKED, TRACKED, TRACKED)
-    work(lambda job: results[job.id.int], [script], lambda: len(broker.acks) == 4)
-    assert (broker.acks[0], broker.acks[2]) == ([b"[1]"], [b"null"])
-    assert broker.acks[1] in ([None], [...])
-    assert "its type is object" in broker.acks[3][0]
 
 
-def test_a_repeated_ack_keeps_its_result():
+def repeated_acks(jobs, results, **options):
+    """The worker repeats unanswered acks together, so that they can share a request."""
     broker = Broker()
-    scripts = [broker.script(TRACKED, until_op=Op.ACK), broker.script()]
-    work(lambda job: 7, scripts, lambda: len(broker.acks.get(0, ())) == 2)
-    assert broker.acks == {0: [b"7", b"7"]}
+    scripts = [broker.script(*jobs, until_op=Op.ACK, **options), broker.script(**options)]
+
+    def has_all():
+        return [len(it) for it in broker.acks.copy().values()] == [2] * len(jobs)
+
+    work(lambda job: results[job.id.int], scripts, has_all)
+    return [broker.acks[it][1] for it in range(len(jobs))], broker.sizes
+
+
+def test_repeated_acks_keep_their_results():
+    jobs = TRACKED, UNTRACKED, TRACKED, TRACKED
+    values, _ = repeated_acks(jobs, [[1], "ignored", None, object()])
+    assert values[:3] == [b"[1]", None, b"null"]
+    assert "its type is object" in values[3]
 
 
 def test_acks_stay_within_the_lowest_limit_of_a_broker():
-    broker, ready = Broker(), threading.Barrier(4)
-
-    def handler(job):
-        ready.wait(TIMEOUT)
-        return "x" * (40_000 if job.id.int else 65_534)
-
-    work(handler, [broker.script(*[TRACKED] * 4, max_frame=65536)], lambda: len(broker.acks) == 4)
-    assert max(broker.sizes) < 65536
-    assert [len(broker.acks[it][0]) for it in (1, 2, 3)] == [40_002] * 3
-    assert "frame limit of 65536" in broker.acks[0][0]
+    results = ["x" * it for it in (65_534, 40_000, 40_000, 40_000)]
+    values, sizes = repeated_acks([TRACKED] * 4, results, max_frame=65536)
+    assert max(sizes) < 65536
+    assert "frame limit of 65536" in values[0]
+    assert [len(it) for it in values[1:]] == [40_002] * 3
 
 
 @pytest.fixture

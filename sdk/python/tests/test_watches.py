@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from peer import TIMEOUT, peer, until
 from test_named_jobs_connection import answer, read_head, refuse
+from test_token import jwt
 
 import tanda
 from tanda._log import flush_log
@@ -68,6 +69,13 @@ def test_the_upgrade_has_the_path_and_the_login(result):
     assert seen[0].startswith("GET /mq/api/tanda/vhosts/a%2Fb/reports HTTP/1.1\r\n")
     assert {"Upgrade: tanda-reports", "Authorization: Bearer key"} < set(seen[0].split("\r\n"))
     assert seen[1]["handle"] == HANDLE
+
+
+def test_the_upgrade_has_the_token_and_outlasts_a_failure_of_its_callback(result):
+    tokens = [None, token := jwt(3600)]
+    with peer(watches([{"report": DONE}], seen=(seen := []))) as address:
+        assert result(f"http://{address}", token=lambda: tokens.pop(0).strip()) == 7
+    assert f"Authorization: Bearer {token}\r\n" in seen[0]
 
 
 def test_a_watch_outlasts_retryable_errors(result):

@@ -80,6 +80,27 @@ async def handle_async(job: tanda.AsyncJob, action: str, gate: str = ".") -> Non
     act(job, action)
 
 
+def double(job: tanda.Job, number: int) -> int:
+    job.progress(number)
+    while not Path("open").exists():
+        time.sleep(0.02)
+    return 2 * number
+
+
+def total(job: tanda.Job) -> int:
+    assert job.batch
+    return sum(job.batch.results(doubling))
+
+
+def split(job: tanda.Job, count: int) -> tanda.Continuation[int]:
+    return job.continue_with(map(doubling.message, range(count)), then=adding.message())
+
+
+doubling = jobs.define("double", queue=QUEUE)(double)
+adding = jobs.define("total", queue=QUEUE)(total)
+jobs.define("split", queue=QUEUE)(split)
+
+
 def on_worker_start() -> None:
     assert asyncio._get_running_loop() is None  # Django would refuse a query.
     with open("workers", "a") as file:

@@ -15,6 +15,7 @@ from ._format import BATCH_HEADER, TRACK_HEADER
 from ._named_batch import BatchId
 
 _DEPTH_MAX = 16
+_PREFIX = "continuation-"
 
 
 class FakeContinuations:
@@ -27,11 +28,13 @@ class FakeContinuations:
         """Each with the number of continuations that have led to it."""
 
     def open(self, parent: Envelope, batch: Batch) -> Opened:
+        if parent.headers.get(BATCH_HEADER, "").startswith(_PREFIX):
+            raise PermanentError("a part cannot continue; let the final job continue instead")
         if self._depth(parent) == _DEPTH_MAX:
             raise PermanentError(
                 f"the job has already continued {_DEPTH_MAX} times; use fewer steps"
             )
-        return Opened(f"continuation-{parent.id}", batch)
+        return Opened(f"{_PREFIX}{parent.id}", batch)
 
     def close(self, parent: Envelope, opened: Opened) -> None:
         sent, name = cast(Batch, opened.body), opened.batch
