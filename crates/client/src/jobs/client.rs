@@ -72,9 +72,11 @@ impl Jobs {
     /// Fails if a limit is 0, the queue is a dead-letter queue, or it already has limits.
     pub fn queue(&self, name: &str, limits: QueueLimits) -> Result<(), JobError> {
         limits.check(name)?;
-        if let Backend::Broker(broker) = &self.0.backend
-            && broker.queues.get(name, false).limits.set(limits).is_err()
-        {
+        let is_first = match &self.0.backend {
+            Backend::Broker(broker) => broker.queues.get(name, false).limits.set(limits).is_ok(),
+            Backend::Fake(recorder) => recorder.declare(name),
+        };
+        if !is_first {
             let problem = format!("the queue {name:?} already has limits; declare it once");
             return Err(JobError::Invalid(problem));
         }

@@ -160,10 +160,8 @@ impl Prepared {
 /// Whether an earlier attempt of a redelivered parent has stored its whole continuation.
 pub(super) async fn is_continued(jobs: &Jobs, parent: &Delivery) -> Result<bool, JobError> {
     let route = leased_route(parent, "continuation");
-    match jobs.broker()?.hosts.get(parent.queue(), &route).await {
-        Err(error) if error.has_code("continuation_not_found") => Ok(false),
-        result => result.map(|it: api::Continuation| it.closed),
-    }
+    let link: api::Continuation = jobs.broker()?.hosts.get(parent.queue(), &route).await?;
+    Ok(link.closed)
 }
 
 /// A route below the delivery's queue, with a query that names its lease.

@@ -1,6 +1,6 @@
 //! The state that a fake shares with its client.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
@@ -13,6 +13,8 @@ pub(super) struct Recorder {
     queues: Mutex<FakeQueues>,
     changes: watch::Sender<()>,
     schedules: Mutex<BTreeMap<String, JobMessage>>,
+    /// The queues that have limits.
+    declared: Mutex<BTreeSet<String>>,
 }
 
 impl Recorder {
@@ -29,6 +31,11 @@ impl Recorder {
 
     pub(super) fn subscribe(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
+    }
+
+    /// Returns `false` if the queue was already declared.
+    pub(super) fn declare(&self, queue: &str) -> bool {
+        lock(&self.declared).insert(queue.to_owned())
     }
 
     pub(super) fn schedules(&self) -> MutexGuard<'_, BTreeMap<String, JobMessage>> {

@@ -137,9 +137,14 @@ impl Watch {
     }
 }
 
-/// Whether the watch must poll: the broker has no reports, or it or a proxy refuses the upgrade.
-/// If the login is at fault, the poll gets that error too.
+/// Whether the watch must poll: the broker has no reports, it or a proxy refuses the upgrade, or
+/// the handle does not fit a line. If the login is at fault, the poll gets that error too.
 fn cannot_watch(error: &JobError) -> bool {
-    let codes = ["upgrades_disabled", "upgrade_required", ""];
+    let codes = [
+        "upgrades_disabled",
+        "upgrade_required",
+        "handle_too_long",
+        "",
+    ];
     lacks_reports(error) || (!error.retryable() && codes.iter().any(|it| error.has_code(it)))
 }

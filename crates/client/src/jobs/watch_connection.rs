@@ -14,7 +14,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWrite
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-use super::{JobError, JobHandle};
+use super::JobError;
 use crate::management::ManagementError;
 
 /// The broker sends an empty line after 5 s of silence.
@@ -70,12 +70,12 @@ impl WatchConnection {
         !self.0.is_closed()
     }
 
-    pub(super) fn start(self, handle: &JobHandle) -> Updates {
+    pub(super) fn start(self, handle: String) -> Updates {
         static NEXT_ID: AtomicU64 = AtomicU64::new(1);
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         let (sender, latest) = watch::channel(None);
         // If the connection has ended, this drops the sender, which `Updates::next` reports.
-        drop(self.0.send(Command::Start(id, handle.to_string(), sender)));
+        drop(self.0.send(Command::Start(id, handle, sender)));
         Updates {
             id,
             latest,

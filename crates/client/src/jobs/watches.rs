@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hyper::Method;
+use serde_json::json;
 use tanda_api::report::PROTOCOL;
 use tanda_http::Upgraded;
 use tokio::sync::watch;
@@ -17,6 +18,8 @@ use crate::management::{Management, ManagementError};
 
 /// The shortest time between two attempts to connect, however many watches ask for one.
 const REDIAL_DELAY: Duration = Duration::from_millis(250);
+/// The broker closes the connection after a line of more than 4 KiB.
+const HANDLE_BYTES_MAX: usize = 4_000;
 
 pub(super) struct Watches {
     hosts: Hosts,
@@ -43,6 +46,11 @@ impl Watches {
     pub(super) async fn start(&self, handle: &JobHandle) -> Result<Updates, JobError> {
         if *self.is_closed.borrow() {
             return Err(JobError::Closed);
+        }
+        let handle = handle.to_string();
+        if json!(handle).to_string().len() > HANDLE_BYTES_MAX {
+            let problem = "the handle is too long for a watch";
+            return Err(ManagementError::rejected(414, "handle_too_long", problem, "").into());
         }
         let is_usable = |it: &Attempt| {
             it.connection.as_ref().is_ok_and(WatchConnection::is_open)

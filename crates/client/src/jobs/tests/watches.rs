@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex}
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::{SPLIT, json};
+use super::json;
 use crate::jobs::JobError;
 use crate::jobs::watch_connection::{Updates, WatchConnection};
 
@@ -31,9 +31,9 @@ impl Peer {
 
     /// Starts a watch, and returns it with its number.
     async fn start(&mut self) -> (Updates, Value) {
-        let updates = self.connection.clone().start(&SPLIT.handle_of("k", ""));
+        let updates = self.connection.clone().start("4:jobs:k".to_owned());
         let request = self.read().await;
-        assert_eq!(request["handle"], "4:jobs:5:split:0::k");
+        assert_eq!(request["handle"], "4:jobs:k");
         (updates, request["id"].clone())
     }
 
