@@ -29,15 +29,16 @@ pub(crate) struct GetArgs {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-produce allows sending; consume allows receiving and settling; admin allows creating, updating,
-inspecting and deleting queues. admin:* also covers the runtime configuration and throttles. In a
-pattern, * matches any characters, including dots, and ? matches one:
+produce allows sending; consume allows receiving and settling; track allows reading and cancelling
+tracked jobs; admin allows creating, updating, inspecting and deleting queues. admin:* also covers
+the runtime configuration and throttles. In a pattern, * matches any characters, including dots,
+and ? matches one:
   tanda acl update KEY_ID 'produce:orders.*' 'consume:orders.eu'")]
 pub(crate) struct SetArgs {
     /// The key's ID, as `tanda key list` shows it
     #[arg(value_name = "KEY_ID")]
     id: String,
-    /// New grants: produce, consume or admin, and a queue name pattern
+    /// New grants: produce, consume, track or admin, and a queue name pattern
     #[arg(
         value_name = "KIND:PATTERN", value_parser = parse_grants, required_unless_present = "none",
     )]

@@ -23,7 +23,7 @@ pub(crate) enum Failure {
     /// The broker rejected the request, or its response is unusable.
     #[error("{0}")]
     Refused(String),
-    /// A dry run has found a difference.
+    /// A dry run has found a difference, or a followed job has ended without completing.
     #[error("{0}")]
     Differs(String),
     /// The Fila listener is unreachable.

@@ -12,6 +12,8 @@ use crate::{
 
 pub(crate) const KEYS_PATH: &str = "/api/tanda/keys";
 
+const KINDS: [&str; 4] = ["produce", "consume", "track", "admin"];
+
 pub(crate) type Grants = Vec<Grant>;
 
 /// Parses `produce:a,consume:b`. A comma that is not followed by a kind is part of the pattern.
@@ -38,9 +40,9 @@ fn parse_grant(text: &str) -> Result<Grant, String> {
             kind: kind.to_ascii_lowercase(),
             pattern: pattern.to_owned(),
         })
-        .filter(|it| matches!(&*it.kind, "produce" | "consume" | "admin") && !it.pattern.is_empty())
+        .filter(|it| KINDS.contains(&&*it.kind) && !it.pattern.is_empty())
         .ok_or_else(|| {
-            "expected produce, consume or admin, a colon and a queue name pattern, like \
+            "expected produce, consume, track or admin, a colon and a queue name pattern, like \
              consume:orders.*"
                 .to_owned()
         })

@@ -34,6 +34,7 @@ mod queues;
 mod quotas;
 mod redrive;
 mod repair;
+mod reports;
 mod scripts;
 mod secrets;
 mod send;

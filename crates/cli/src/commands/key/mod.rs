@@ -48,8 +48,9 @@ pub(crate) struct CreateArgs {
     /// Give the key all permissions
     #[arg(long, conflicts_with = "grant")]
     superadmin: bool,
-    /// Grant produce, consume or admin on queues whose name matches the pattern, where * matches
-    /// any characters and ? matches one; may be repeated
+    /// Grant produce, consume, track or admin on queues whose name matches the pattern, where *
+    /// matches any characters and ? matches one; may be repeated. track allows only reading and
+    /// cancelling tracked jobs
     #[arg(long, value_name = "KIND:PATTERN", value_parser = parse_grants)]
     grant: Vec<Grants>,
     /// Expire the key after this long

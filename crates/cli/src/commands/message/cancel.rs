@@ -1,10 +1,10 @@
 //! `tanda message cancel`.
 
-use clap::Args;
+use clap::{Args, builder::NonEmptyStringValueParser};
 use hyper::Method;
 use tanda_api::message::{MessageDetails, State};
 
-use super::MessageArgs;
+use super::{MessageArgs, report::TrackedJob};
 use crate::{
     connect::{Target, decode},
     failure::Failure,
@@ -12,6 +12,7 @@ use crate::{
 };
 
 #[derive(Args, Debug)]
+#[command(mut_arg("id", |it| it.required_unless_present("handle")))]
 pub(crate) struct CancelArgs {
     /// Also cancel a job in flight; its consumer may still finish it
     #[arg(long)]
@@ -23,13 +24,23 @@ pub(crate) struct CancelArgs {
     /// Find the job, and cancel nothing
     #[arg(long)]
     dry_run: bool,
+    /// Select a tracked job by its handle instead of a queue, and also cancel its continuation
+    #[arg(long, conflicts_with = "MessageArgs", value_parser = NonEmptyStringValueParser::new())]
+    handle: Option<String>,
     #[command(flatten)]
-    message: MessageArgs,
+    message: Option<MessageArgs>,
 }
 
-pub(super) async fn run(args: CancelArgs, target: Target) -> Result<(), Failure> {
+pub(super) async fn run(mut args: CancelArgs, target: Target) -> Result<(), Failure> {
+    let Some(message) = args.message.take() else {
+        let job = TrackedJob::new(args.handle.unwrap_or_default(), target)?;
+        return match args.dry_run {
+            true => job.cancel_dry_run(args.force, args.forget_key).await,
+            false => job.cancel(args.force, args.forget_key).await,
+        };
+    };
     if args.dry_run {
-        return dry_run(args, target).await;
+        return dry_run(&args, message, target).await;
     }
     let print = |it: &MessageDetails| {
         let MessageDetails { id, queue, .. } = it;
@@ -39,16 +50,14 @@ pub(super) async fn run(args: CancelArgs, target: Target) -> Result<(), Failure>
         }]
     };
     let suffix = format!("?force={}&forget_key={}&", args.force, args.forget_key);
-    args.message
-        .send(target, Method::DELETE, &suffix, print)
-        .await
+    message.send(target, Method::DELETE, &suffix, print).await
 }
 
-async fn dry_run(args: CancelArgs, target: Target) -> Result<(), Failure> {
-    let (queue, is_json) = (args.message.queue.clone(), target.json);
-    let finds_key = args.forget_key && args.message.idempotency_key.is_some();
+async fn dry_run(args: &CancelArgs, message: MessageArgs, target: Target) -> Result<(), Failure> {
+    let (queue, is_json) = (message.queue.clone(), target.json);
+    let finds_key = args.forget_key && message.idempotency_key.is_some();
     let suffix = if finds_key { "?outcome=true&" } else { "?" };
-    let response = args.message.request(target, Method::GET, suffix).await?;
+    let response = message.request(target, Method::GET, suffix).await?;
     let details: MessageDetails = decode(&response)?;
     let id = details.id;
     // Unlike a cancellation, the request also finds the job in the dead-letter queue.

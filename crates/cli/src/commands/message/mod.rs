@@ -1,6 +1,7 @@
 //! `tanda message`.
 
 mod cancel;
+mod report;
 mod running;
 
 use clap::{ArgGroup, Args, Subcommand, builder::NonEmptyStringValueParser};
@@ -31,6 +32,8 @@ pub(crate) enum MessageCommand {
         #[command(flatten)]
         message: MessageArgs,
     },
+    /// Show a tracked job's state, progress, result and error.
+    Report(report::ReportArgs),
     /// Remove a job without dead-lettering it.
     Cancel(cancel::CancelArgs),
     /// End a job's delay or retry backoff now.
@@ -82,6 +85,7 @@ pub(crate) async fn run(command: MessageCommand, target: Target) -> Result<(), F
             let suffix = format!("?payload_bytes={payload_bytes}&{outcome}");
             message.send(target, Method::GET, &suffix, describe).await
         }
+        MessageCommand::Report(args) => report::run(args, target).await,
         MessageCommand::Cancel(args) => cancel::run(args, target).await,
         MessageCommand::Running(args) => running::run(args, target).await,
         MessageCommand::Release(message) => {
