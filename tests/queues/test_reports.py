@@ -203,3 +203,47 @@ def test_a_watch_follows_the_grants_of_its_key(start_broker):
         until(lambda: read(handle)["report"]["result"] is None, "the result is hidden")
         broker.api("DELETE", f"keys/{key['key_id']}")
         assert list(events) == []
+
+
+def test_no_other_job_takes_the_keys_of_a_continuation(broker, clients, name):
+    with Application(broker, name) as jobs:
+        parent = jobs.split.options(tenant="acme", idempotency_key="k", track=True)
+        sent = parent.send("abc")
+        clients.update(name, {"dedup-window": 1})
+        with jobs.start(queues=[name]):
+            until(
+                lambda: broker.api("GET", f"queues/{name}")["ledger"]["length"] == 0, "it is acked"
+            )
+        for queue, step in ("final", "final"), ("parts", "1"):
+            headers = {"tanda-track": f"tanda:{sent.id}:{step}"}
+            clients.send(f"{name}-{queue}", "forged", headers, key="globex")
+        body = {"allow_empty": True, "then": {"queue": f"{name}-final", "headers": headers}}
+        assert broker.http("POST", f"queues/{name}/batches/other/close", body)[0] == 400
+        assert parent.send("again").duplicate
+        report = jobs.inspect(sent.handle)
+        assert (report.state, report.parts.pending) == ("running", 3)
+        assert jobs.cancel(sent.handle, forget_key=True)
+        clients.wait_for_depth(f"{name}-parts", 1)
+        assert not parent.send("again").duplicate
+
+
+def test_a_report_reaches_no_other_job_with_its_key(broker, clients, name):
+    clients.create(name, {"max-attempts": 1})
+    clients.send(name, "{}", {"tanda-track": "k", "tanda-on-dead-letter": "notify"})
+    clients.publish(name, "untracked", headers={"x-idempotency-key": "k"})
+    clients.send(name, "later", {"tanda-track": "k"})
+    cancel = f"reports/{len(name)}:{name}:k/cancel?forget_key=true"
+    assert broker.api("POST", cancel) == {"cancelled": True}
+    clients.fail(name)
+    clients.wait_for_depth(name, 2)
+    bodies = [clients.amqp.basic_get(name, auto_ack=True)[2] for _ in range(2)]
+    assert bodies[0] == b"untracked"
+    assert json.loads(bodies[1])["error"] == "boom"
+
+
+def test_a_final_job_in_a_queue_that_is_not_durable_has_its_report(broker, clients, name):
+    clients.amqp.queue_declare(f"{name}-final", durable=False, arguments={"x-expect-drops": True})
+    with Application(broker, name) as jobs:
+        handle = jobs.track(jobs.split, "abc")
+        jobs.run_parts(handle)
+        assert jobs.cancel(handle)

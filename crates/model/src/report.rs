@@ -125,6 +125,13 @@ impl Link {
     }
 }
 
+/// Whether a key has the form of those that the broker derives for a continuation.
+#[must_use]
+pub fn is_reserved(key: &[u8]) -> bool {
+    let rest = str::from_utf8(key).ok().and_then(|it| it.rsplit_once(':'));
+    rest.is_some_and(|(batch, _)| parent_of(batch).is_some())
+}
+
 /// The name of the batch with a parent's parts.
 #[must_use]
 pub fn batch_name(parent: MessageId) -> String {

@@ -1,13 +1,10 @@
 //! Decodes the records of messages into changes, and finds their messages by position.
 
-use std::collections::BTreeMap;
-
-use tanda_base::collections::{BATCH_RESERVE, IncrementalMap};
 use tanda_model::ids::QueueIndex;
-use tanda_model::{DepartureReason, EngineConfig, Lsn, MessageId, Millis, QueueId, ReplayError};
+use tanda_model::{DepartureReason, Lsn, MessageId, Millis, QueueId, ReplayError};
 
 use super::ReplayCounts;
-use super::pages::PageOrigin;
+use super::indexed_queue::IndexedQueue;
 use crate::record::atomic::{absolute, is_relative};
 use crate::record::classified::{Classified, ClassifiedFields};
 use crate::record::dedup_key::{KEEPS_OUTCOMES, KeyImage};
@@ -22,54 +19,12 @@ use crate::record::{MOVE_HAS_DEPARTURE, MoveReason, ledger, schedule};
 use crate::state::Change;
 use crate::state::State;
 use crate::state::messages::{LeaseChange, MessageChange};
-use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Flags, Slot};
 use crate::state::queue::job_batches::changes::JobBatchChange;
 use crate::state::queue::ledger::LedgerChange;
 use crate::state::queue::reports::Departure;
 use crate::state::queue::schedules::ScheduleChange;
-use crate::state::queues::QueueRole;
 use crate::storage::Storage;
-
-/// A queue of a replica.
-#[derive(Debug)]
-pub(crate) struct IndexedQueue {
-    pub(crate) state: QueueState,
-    pub(super) by_position: IncrementalMap<u64, Slot, BATCH_RESERVE>,
-    /// The pages that the log has not loaded, by id.
-    pub(super) pages: BTreeMap<u64, PageOrigin>,
-    /// The queue's share of [`ReplayCounts::unknown_positions`].
-    pub(super) unknown_positions: u64,
-}
-
-impl IndexedQueue {
-    pub(super) fn slot_at(&self, position: u64) -> Option<Slot> {
-        self.by_position.get(&position).copied()
-    }
-}
-
-impl QueueRole for IndexedQueue {
-    fn new(state: QueueState, config: &EngineConfig) -> Self {
-        Self {
-            state,
-            by_position: IncrementalMap::new(config.hasher()),
-            pages: BTreeMap::new(),
-            unknown_positions: 0,
-        }
-    }
-
-    fn state(&self) -> &QueueState {
-        &self.state
-    }
-
-    fn state_mut(&mut self) -> &mut QueueState {
-        &mut self.state
-    }
-
-    fn into_state(self) -> QueueState {
-        self.state
-    }
-}
 
 /// Where a record is in this node's log.
 #[derive(Clone, Copy, Debug)]

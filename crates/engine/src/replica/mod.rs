@@ -7,6 +7,7 @@ pub(crate) mod describe;
 pub(crate) mod digest;
 pub(crate) mod expand;
 mod follow;
+pub(crate) mod indexed_queue;
 pub(crate) mod key_repair;
 pub(crate) mod merge;
 pub(crate) mod messages;
@@ -22,7 +23,8 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::{EngineConfig, Lsn, MessageId, Millis, PageSlot, QueueId, ReplayError};
 
 use self::follow::Following;
-use self::messages::{Address, IndexedQueue, MessageReplay};
+use self::indexed_queue::IndexedQueue;
+use self::messages::{Address, MessageReplay};
 use self::pages::{PageOrigin, PageReplay};
 use crate::record::atomic::records_in;
 use crate::record::catalog::CatalogRecord;

@@ -2,9 +2,9 @@
 //! ([ADR 5](../../../../docs/development/adr/0005-snapshots-pages-cold-segments.md)).
 //!
 //! Messages, schedules, job batches, reports and unexpired deduplication keys are copied as they
-//! were ([`super::queue::snapshot`]), and so is key-value data. The rest, such as policies, users and
-//! bindings, may be newer than that position. Its records set absolute values, so the log can be
-//! replayed onto it.
+//! were ([`super::queue::snapshot`]), and so is key-value data. The rest, such as policies, users
+//! and bindings, may be newer than that position. Its records set absolute values, so the log can
+//! be replayed onto it.
 
 use std::sync::Arc;
 

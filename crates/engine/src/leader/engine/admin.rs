@@ -24,7 +24,7 @@ use crate::leader::groups::moves::balance::Balancer;
 use crate::leader::inspect::catalog::CatalogQueries;
 use crate::leader::inspect::consumers::ConsumerQueries;
 use crate::leader::inspect::listing::QueueWalk;
-use crate::leader::inspect::operations::{Operation, SliceResult, Work};
+use crate::leader::inspect::operations::{Operation, Work};
 use crate::leader::inspect::routes::RouteQueries;
 use crate::leader::inspect::throttles::BucketWalk;
 use crate::leader::inspect::work::WorkQueries;
@@ -325,21 +325,6 @@ impl Engine {
         }
         let version = self.core.shared().version();
         self.sharing.confirmations.hold(cx.now, version, to, reply);
-    }
-
-    /// Runs one slice of an operation, and passes it to the part that it then waits for.
-    pub(super) fn run_operation(&mut self, cx: &mut Cx<'_>, next: Option<Operation>) {
-        let Some(mut operation) = next else { return };
-        let result = operation_runner!(self).slice(cx, &mut operation);
-        match result {
-            SliceResult::Done(_) if operation.is_background() => {}
-            SliceResult::Done(reply) => cx.answer(operation.reply, *reply),
-            SliceResult::Ask(candidates) => {
-                script_runs!(self).classify_dead_letters(operation, candidates)
-            }
-            SliceResult::Relay(letters) => self.calls.relay_redrive(cx, operation, letters),
-            SliceResult::More => self.operations.push_back(operation),
-        }
     }
 
     fn on_remove_queue(

@@ -48,7 +48,7 @@ use crate::leader::groups::placement::directory::Directory;
 use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::host::pickup::TakenVersions;
 use crate::leader::inspect::Inspector;
-use crate::leader::inspect::operations::Operation;
+use crate::leader::inspect::operations::{Operation, SliceResult};
 use crate::leader::inspect::sample_changes::SampleDigests;
 use crate::leader::paging::WRITES_MAX;
 use crate::leader::policy::Policies;
@@ -336,6 +336,21 @@ impl Engine {
         let parts = self.core.queue_bytes() + config + scratch + self.replies.memory_bytes();
         let others = self.orphans.memory_bytes() + self.core.agenda().reports.memory_bytes();
         (parts + throttles + statistics + others) as u64
+    }
+
+    /// Runs one slice of an operation, and passes it to the part that it then waits for.
+    fn run_operation(&mut self, cx: &mut Cx<'_>, next: Option<Operation>) {
+        let Some(mut operation) = next else { return };
+        let result = operation_runner!(self).slice(cx, &mut operation);
+        match result {
+            SliceResult::Done(_) if operation.is_background() => {}
+            SliceResult::Done(reply) => cx.answer(operation.reply, *reply),
+            SliceResult::Ask(candidates) => {
+                script_runs!(self).classify_dead_letters(operation, candidates)
+            }
+            SliceResult::Relay(letters) => self.calls.relay_redrive(cx, operation, letters),
+            SliceResult::More => self.operations.push_back(operation),
+        }
     }
 
     #[inline]

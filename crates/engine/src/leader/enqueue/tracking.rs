@@ -1,6 +1,6 @@
 //! Decides whether a new message gets a report.
 
-use tanda_model::report::{ON_DEAD_LETTER_HEADER, ReportKey, TRACK_HEADER};
+use tanda_model::report::{ON_DEAD_LETTER_HEADER, ReportKey, TRACK_HEADER, is_reserved};
 use tanda_model::{Content, EngineConfig, Feature, Form, MessageId};
 
 use crate::leader::queue::Queue;
@@ -42,16 +42,20 @@ pub(super) fn tracking(
     let notifies = content.rare_header(ON_DEAD_LETTER_HEADER).is_some();
     // A later job with the same key replaces the report, even if it is not tracked itself.
     let replaced = || {
-        dedup
-            .map(ReportKey)
-            .filter(|it| queue.report(*it).is_some())
+        let key = dedup.filter(|_| !is_reserved(new.idempotency_key));
+        key.map(ReportKey).filter(|it| queue.report(*it).is_some())
     };
-    let key = content.rare_header(TRACK_HEADER);
-    let (key, role) = match key.map(|it| ReportKey::of(&it)).or_else(replaced) {
-        Some(key) if is_part(queue, key) => (key, Role::Part),
-        Some(key) => (key, Role::Job),
-        None => notifies.then(|| (ReportKey::of_message(id, 0), Role::Untracked))?,
+    let tracked = match content.rare_header(TRACK_HEADER) {
+        Some(text) if !is_reserved(&text) || new.origin == Origin::FinalJob => {
+            Some((ReportKey::of(&text), Role::Job))
+        }
+        Some(text) => ReportKey::of_part(&text)
+            .filter(|it| dedup == Some(it.0) && is_part(queue, new, *it))
+            .map(|it| (it, Role::Part)),
+        None => replaced().map(|it| (it, Role::Job)),
     };
+    let untracked = || notifies.then(|| (ReportKey::of_message(id, 0), Role::Untracked));
+    let (key, role) = tracked.or_else(untracked)?;
     Some(Tracking {
         key,
         role,
@@ -59,9 +63,15 @@ pub(super) fn tracking(
     })
 }
 
-fn is_part(queue: &Queue, key: ReportKey) -> bool {
+#[inline(never)]
+pub(super) fn has_header(new: &Incoming<'_>) -> bool {
+    let content = Content::new(new.form, new.content);
+    ([TRACK_HEADER, ON_DEAD_LETTER_HEADER].iter()).any(|it| content.rare_header(it).is_some())
+}
+
+fn is_part(queue: &Queue, new: &Incoming<'_>, key: ReportKey) -> bool {
     let batch = key.batch();
     let link = queue.reports.as_ref().and_then(|it| it.link(batch));
-    link.is_some_and(|it| key < batch.part(it.parts))
+    link.is_some_and(|it| key < batch.part(it.parts) && it.tenant == new.fairness_key_in(queue))
         && queue.report(batch).is_some_and(|it| it.is_pinned)
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::EventKind;
-use tanda_model::{Form, Lsn, MessageId, PublishError, PublishResult};
+use tanda_model::{Lsn, MessageId, PublishError, PublishResult};
 
 use super::Inbound;
 use super::admission::{Admitter, Target};
@@ -11,7 +11,7 @@ use super::due::due_of;
 use super::job_batch::{NamedJobBatch, is_blocked};
 use super::key_weight::{kept_weight, message_weight};
 use super::open_record::SharedBody;
-use super::tracking::{may_be_tracked, tracking};
+use super::tracking::{has_header, may_be_tracked, tracking};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::delivery::trim::Trimmer;
@@ -234,7 +234,7 @@ impl Writer<'_> {
             .saturating_add(len.saturating_mul(queues));
         let spills = self.core.config().is_hot(queue.memory_counted + len, total)
             || NamedJobBatch::of(queue, new).is_some()
-            || queue.is_transient() && new.form == Form::Fila && may_be_tracked(queue, new);
+            || queue.is_transient() && may_be_tracked(queue, new) && has_header(new);
         self.inbound.open.spilled += u64::from(spills);
         (!spills, spills)
     }

@@ -8,6 +8,7 @@ pub(crate) mod prefetch;
 pub(crate) mod reads;
 pub(crate) mod recovery;
 pub(crate) mod relocate;
+pub(crate) mod survivor;
 
 use tanda_model::ids::QueueIndex;
 

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{Lsn, PageSlot, QueueId};
 
+use super::survivor::{Moved, Survivor, SurvivorLocation};
 use crate::leader::queue::browse::found::PageReader;
 use crate::record::image::ImageContent;
 use crate::state::queue::entries::{Flags, NIL, Slot};
@@ -18,48 +19,6 @@ use crate::state::queues::{QueueRole, Queues};
 use crate::storage::Storage;
 use crate::storage::page_ref::{NewPage, PageRef};
 use crate::{Journal, Replica};
-
-/// A message whose content is in a segment being emptied.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Survivor {
-    queue: QueueId,
-    position: u64,
-    location: SurvivorLocation,
-    /// The content's location.
-    pub at: Lsn,
-    /// The content's length.
-    pub len: u32,
-}
-
-/// Where a survivor was found.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum SurvivorLocation {
-    Memory(Slot),
-    /// The value of the report in this slot.
-    Report(u32),
-    /// In the page with this id and first position. The lane is `NIL` for a mixed page.
-    Page {
-        lane: u32,
-        id: u64,
-        first: u64,
-    },
-}
-
-/// A survivor's content has been copied.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Moved {
-    /// As returned by [`Relocator::survivors_slice`].
-    pub survivor: Survivor,
-    /// The location of the copy.
-    pub new_at: Lsn,
-}
-
-impl Moved {
-    fn shares_location(&self, other: &Self) -> bool {
-        self.survivor.queue == other.survivor.queue
-            && self.survivor.location == other.survivor.location
-    }
-}
 
 /// Progress of a scan over all messages; the default is the start.
 #[derive(Clone, Copy, Debug, Default)]

@@ -21,7 +21,6 @@ pub(crate) mod shared_changes;
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::monitor::Counter;
-use tanda_model::report::ReportKey;
 use tanda_model::{ConfigScope, DeadLetterReports, EngineConfig, Lsn, MessageId, Millis, VhostId};
 
 use self::accounting::Accounting;
@@ -51,7 +50,6 @@ use crate::record::catalog::CatalogRecord;
 use crate::record::control::{Control, ControlRecord};
 use crate::record::queue::QueueRecord;
 use crate::record::relay::RelayRecord;
-use crate::record::report::Role;
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::{NIL, Slot};
 use crate::state::{Change, State};
@@ -379,20 +377,12 @@ impl QueueStore {
     ) -> Option<MessageId> {
         let (index, key) = self.state.queues.dedup_entry(index, dedup?);
         let queue = self.queue_mut(index);
-        if let Some(part) = queue
-            .report(ReportKey(key))
-            .filter(|it| it.role == Role::Part)
-        {
-            return Some(part.id);
-        }
         let window_ms = queue.settings().dedup_window_ms;
-        // More than a publish adds, so that expiry keeps up with any rate.
-        queue
-            .state
-            .dedup
-            .allocated_mut()?
-            .expire(window_ms, cx.now, 2);
-        queue.dedup.find_unexpired(key, window_ms, cx.now)
+        queue.state.key_holder(key).or_else(|| {
+            // More than a publish adds, so that expiry keeps up with any rate.
+            (queue.state.dedup.allocated_mut()?).expire(window_ms, cx.now, 2);
+            queue.dedup.find_unexpired(key, window_ms, cx.now)
+        })
     }
 
     pub(crate) const fn atomic_budget(&self) -> AtomicBudget {

@@ -12,7 +12,7 @@ use std::{
 
 use parking_lot::Mutex;
 use tanda_model::{
-    manage::reports::{AwaitReports, QueueName, Report, SHOWN_REPORTS_MAX},
+    manage::reports::{AwaitReports, QueueName, Report, ReportError, SHOWN_REPORTS_MAX},
     report::ReportKey,
 };
 use tanda_runtime::client::LocalClient;
@@ -108,19 +108,18 @@ impl ReportFeeds {
         while !self.remove_if_unused(feed, cursor.map_or(Duration::ZERO, |_| LINGER)) {
             let queue = feed.queue.clone();
             let reply = self.client.ask_slowly(AwaitReports { queue, cursor }).await;
-            match reply.ok().and_then(Result::ok) {
-                Some(changes) => {
+            cursor = None;
+            match reply {
+                Ok(Ok(changes)) => {
                     cursor = Some(changes.cursor);
                     feed.wake(changes.keys);
+                    continue;
                 }
-                None => {
-                    // The queue may be gone. Otherwise, the next reply wakes the watches again.
-                    if cursor.take().is_some() {
-                        feed.wake(None);
-                    }
-                    sleep(RETRY_PAUSE).await;
-                }
+                Ok(Err(ReportError::QueueNotFound)) => feed.wake(None),
+                // The next reply wakes all watches.
+                Ok(Err(_)) | Err(_) => {}
             }
+            sleep(RETRY_PAUSE).await;
         }
     }
 
@@ -132,11 +131,17 @@ impl ReportFeeds {
             > 0
         {
             let mut waiting = VecDeque::from_iter(taken.drain(..));
+            let mut count = waiting.len();
             while !waiting.is_empty() {
-                let keys = waiting.iter().map(|it| it.0).collect();
+                let keys = waiting.iter().take(count).map(|it| it.0).collect();
                 let replies: Vec<_> = match reports::read_some(&self.client, queue, keys).await {
                     Ok(reports) => reports.into_iter().map(Ok).collect(),
-                    Err(problem) => vec![Err(problem); waiting.len()],
+                    // One value must not end the other watches.
+                    Err(problem) if problem.code == "unreadable" && count > 1 => {
+                        count = 1;
+                        continue;
+                    }
+                    Err(problem) => vec![Err(problem); count],
                 };
                 let answered = waiting.drain(..replies.len().min(waiting.len()));
                 (answered.zip(replies)).for_each(|((_, to), reply)| drop(to.send(reply)));

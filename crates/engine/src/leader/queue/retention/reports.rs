@@ -32,7 +32,8 @@ pub(crate) fn may_pin(queue: &Queue, tenant: &str, count: u64) -> bool {
     let own = accounts.map_or_else(Load::default, |it| it.pinned_of(tenant));
     let most = budget(queue);
     // A small tenant must not be refused because of a large one.
-    let fits = |all: u64, own: u64, most: u64| all <= most || own <= most / 100 && all / 2 <= most;
+    let fits = |all: u64, own: u64, most: u64| all <= most || own <= most / 100;
     fits(all.messages + count, own.messages + count, most.messages)
         && fits(all.bytes, own.bytes, most.bytes)
+        && (all.messages + count) / 2 <= most.messages
 }

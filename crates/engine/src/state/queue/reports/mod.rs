@@ -58,6 +58,20 @@ impl ReportChanges<'_> {
     /// Starts the report of a new message.
     #[inline(never)]
     pub(in crate::state) fn track(&mut self, id: MessageId, tenant: &str, tracking: Tracking) {
+        // The job that loses its report still owes its notice.
+        if let Some(table) = &self.queue.reports
+            && let Some(old) = table
+                .get(tracking.key)
+                .filter(|it| it.is_held && it.notifies)
+        {
+            let tenant = Arc::clone(table.accounts.tenant(old.account));
+            let mut row = *old;
+            row.drop_value();
+            (row.key, row.role) = (ReportKey::of_message(row.id, 0), Role::Untracked);
+            row.is_pinned = false;
+            self.forget(tracking.key);
+            self.add(row, &tenant);
+        }
         let row = Row {
             key: tracking.key,
             id,
@@ -183,6 +197,15 @@ impl ReportChanges<'_> {
 impl QueueState {
     pub(crate) fn report(&self, key: ReportKey) -> Option<&Row> {
         self.reports.as_ref()?.get(key)
+    }
+
+    /// The job that holds a deduplication key beyond the window: a part that has a report, or a
+    /// parent whose continuation lasts.
+    #[inline]
+    pub(crate) fn key_holder(&self, key: u128) -> Option<MessageId> {
+        let row = self.report(ReportKey(key))?;
+        let continues = row.is_pinned && row.reason != Some(DepartureReason::Cancelled);
+        (row.role == Role::Part || row.role == Role::Job && continues).then_some(row.id)
     }
 
     /// Points a report to a copy of its value, unless the value has changed.

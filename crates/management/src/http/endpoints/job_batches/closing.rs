@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use axum::body::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, value::RawValue};
+use tanda_model::report::{TRACK_HEADER, is_reserved};
 use tanda_model::{MessageId, manage::job_batches::FinalJob, schedule::FAIRNESS_HEADER};
 
 use crate::definitions::entry::{Entry, Object};
@@ -108,5 +109,10 @@ fn header((name, value): (String, Value)) -> Result<(String, String), String> {
     let Value::String(text) = value else {
         return Err(format!("the header {name:?} must be a string, not {value}"));
     };
+    if name == TRACK_HEADER && is_reserved(text.as_bytes()) {
+        return Err(format!(
+            "the key {text:?} belongs to a continuation; use another {TRACK_HEADER}"
+        ));
+    }
     Ok((name, text))
 }

@@ -2,17 +2,18 @@
 
 use axum::http::StatusCode;
 use tanda_model::{
+    MessageId,
     manage::{
         browse::MessageState,
         job_batches::{BlockJobBatch, JobBatchError},
         messages::{Action, Selector},
-        reports::{MarkCancelled, QueueName, Report},
+        reports::{MarkCancelled, QueueName, ReleaseLink, Report},
     },
     report::{DEPTH_MAX, Link, ReportKey},
 };
 
 use super::handle::{Access, Handle};
-use super::untracked::on_job;
+use super::untracked::{SHOW, on_job};
 use crate::http::protocol::{Problem, bad};
 use crate::http::queries::reports;
 use crate::http::state::ApiState;
@@ -30,10 +31,12 @@ impl Cancellation<'_> {
         let (mut queue, mut key, mut parents) = (handle.queue.clone(), handle.key, Vec::new());
         let (mut job, mut is_changed) = (self.read(&queue, key).await?, false);
         let is_untracked = job.is_none() && access == Access::Queue;
-        let forgets_key = self.forgets_key && (is_untracked || job.is_some());
         if is_untracked {
             is_changed = self.remove(&queue, handle.selectors(), false).await?;
+            // The job gets a report with its link.
+            job = self.read(&queue, key).await?;
         }
+        let tracked = job.as_ref().map(|it| it.id);
         for _ in 0..DEPTH_MAX + 2 {
             if let Some(id) = job.as_ref().filter(|it| it.is_held).map(|it| it.id) {
                 is_changed |= self.remove(&queue, [Selector::Id(id)], false).await?;
@@ -56,10 +59,33 @@ impl Cancellation<'_> {
         for request in parents.into_iter().filter(|_| is_changed) {
             drop(self.state.client.ask(request).await?);
         }
-        if forgets_key {
-            is_changed |= self.remove(&handle.queue, handle.selectors(), true).await?;
+        if self.forgets_key && (is_untracked || tracked.is_some()) {
+            self.forget_key(handle, tracked).await?;
         }
         Ok(is_changed)
+    }
+
+    async fn forget_key(&self, handle: &Handle, job: Option<MessageId>) -> Result<(), Problem> {
+        let queue = &handle.queue;
+        if let Some(parent) = job {
+            // A link keeps its key from being sent again.
+            let release = ReleaseLink {
+                queue: queue.clone(),
+                key: handle.key,
+                parent,
+                from: 0,
+            };
+            drop(self.state.client.ask(release).await?);
+            // The idempotency key may be that of another job.
+            let found = on_job(self.state, queue, handle.selectors(), SHOW).await?;
+            if found
+                .and_then(|it| it.1.ok())
+                .is_none_or(|it| it.id != parent)
+            {
+                return Ok(());
+            }
+        }
+        self.remove(queue, handle.selectors(), true).await.map(drop)
     }
 
     async fn read(&self, queue: &QueueName, key: ReportKey) -> Result<Option<Report>, Problem> {

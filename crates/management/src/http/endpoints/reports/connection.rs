@@ -12,7 +12,7 @@ use tokio::{
     io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
     sync::{Semaphore, mpsc},
     task::{AbortHandle, JoinSet},
-    time::{sleep, timeout},
+    time::{MissedTickBehavior, interval, sleep, timeout},
 };
 
 use super::handle::Handle;
@@ -30,6 +30,7 @@ const WATCHES_MIN: usize = 100;
 const LINE_BYTES_MAX: u64 = 4096;
 const READS_MAX: usize = 256;
 const LINES_MAX: usize = 128;
+const POLL_SPACING: Duration = Duration::from_millis(5);
 const HEARTBEAT: Duration = Duration::from_secs(5);
 const LOGIN_CHECK: Duration = Duration::from_secs(1);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -49,11 +50,14 @@ impl WatchUpgrade {
         };
         let (input, output) = tokio::io::split(TokioIo::new(socket));
         let ((lines, unsent), mut stop) = (mpsc::channel(LINES_MAX), state.stop.clone());
+        let mut polls = interval(POLL_SPACING);
+        polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let watcher = Arc::new(Watcher {
             state,
             auth: Mutex::new(self.auth),
             vhost: self.vhost,
             reads: Semaphore::new(READS_MAX),
+            polls: polls.into(),
             lines,
             hasher: RandomState::new(),
         });

@@ -20,7 +20,7 @@ use crate::http::state::{
 };
 use crate::http::views::outcome::meaning;
 
-const SHOW: Action = Action::Show {
+pub(super) const SHOW: Action = Action::Show {
     payload_bytes_max: 0,
 };
 const NO_RESULT: &str = "the job was sent without `track`, or its result is no longer kept";

@@ -12,7 +12,7 @@ use tanda_api::report::{JobReport, WatchEvent};
 use tanda_model::VhostInfo;
 use tokio::{
     sync::{Notify, Semaphore, mpsc},
-    time::{sleep, timeout},
+    time::{Interval, sleep},
 };
 
 use super::compose::{Composer, Source};
@@ -36,6 +36,8 @@ pub(super) struct Watcher {
     pub(super) vhost: VhostInfo,
     /// Limits the reports that wait for a slow client.
     pub(super) reads: Semaphore,
+    /// Limits the rate of the reads that no feed has caused.
+    pub(super) polls: tokio::sync::Mutex<Interval>,
     pub(super) lines: mpsc::Sender<Vec<u8>>,
     pub(super) hasher: RandomState,
 }
@@ -85,11 +87,16 @@ impl Watcher {
                 Source::Untracked => UNTRACKED_POLL_MAX,
             };
             sleep(CONTINUATION_PAUSE).await;
-            poll = match timeout(poll, wake.notified()).await {
-                Ok(()) => POLL_MIN,
-                Err(_elapsed) => poll_max.min(poll * 2),
+            poll = tokio::select! {
+                () = wake.notified() => POLL_MIN,
+                () = Box::pin(self.wait_to_poll(poll)) => poll_max.min(poll * 2),
             };
         }
+    }
+
+    async fn wait_to_poll(&self, delay: Duration) {
+        sleep(delay).await;
+        self.polls.lock().await.tick().await;
     }
 
     /// Sends a report unless `sent` has its hash, and returns whether it is final.

@@ -1,6 +1,7 @@
 //! Copies a queue to another group while its source serves it
 //! ([ADR 20](../../../../../../../docs/development/adr/0020-copy-before-pause.md)).
 
+mod chunk;
 pub(crate) mod pace;
 mod reader;
 pub(crate) mod source;

@@ -1,8 +1,8 @@
 //! Encodes what the target lacks of one queue. Pages are read without loading them.
 
-use bytes::Bytes;
 use tanda_model::{Millis, QueueId};
 
+use super::chunk::{ChunkBuilder, MESSAGE_COST};
 use super::updates;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
@@ -10,7 +10,7 @@ use crate::leader::store::RECORD_BYTES;
 use crate::record::Kind;
 use crate::record::catalog::CatalogRecord;
 use crate::record::control::ControlRecord;
-use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
+use crate::record::image::{Image, begin_counted, finish_counted};
 use crate::record::job_batch::JobBatchRecord;
 use crate::record::page::{PageWritten, encode_weights};
 use crate::record::report::ReportRecord;
@@ -25,7 +25,6 @@ use crate::storage::page::{PageKind, PagedMessage};
 use crate::storage::page_ref::PageRef;
 
 // What each item costs of a chunk's budget, besides its contents.
-const MESSAGE_COST: u64 = 256;
 const KEY_COST: u64 = 128;
 const UPDATE_COST: u64 = 32;
 const VISIT_COST: u64 = 8;
@@ -86,89 +85,6 @@ impl Walk {
             + (queue.bytes() - tracker.bytes)
             + (self.keys.len() + tracker.keys.len()) as u64 * KEY_COST
             + tracker.updates.len() as u64 * UPDATE_COST
-    }
-}
-
-/// The records of a chunk. If it still has room after a step, that step has sent everything.
-#[derive(Debug, Default)]
-pub(super) struct ChunkBuilder {
-    records: Vec<Bytes>,
-    budget: u64,
-    /// The background read without which the chunk takes no more records.
-    pub(super) awaited: Option<Read>,
-    /// The open `Image` record, and its number of messages.
-    images: Vec<u8>,
-    count: u32,
-}
-
-impl ChunkBuilder {
-    pub(super) fn new(budget: u64) -> Self {
-        Self {
-            budget,
-            ..Self::default()
-        }
-    }
-
-    pub(super) const fn has_room(&self) -> bool {
-        self.budget > 0 && self.awaited.is_none()
-    }
-
-    pub(super) const fn is_empty(&self) -> bool {
-        self.records.is_empty() && self.count == 0
-    }
-
-    pub(super) fn push(&mut self, record: Vec<u8>) {
-        self.close_images();
-        self.records.push(record.into());
-    }
-
-    /// Returns the records, after the queue's own.
-    pub(super) fn finish(mut self, queue_record: Vec<u8>) -> Vec<Bytes> {
-        self.close_images();
-        self.records.insert(0, queue_record.into());
-        self.records
-    }
-
-    /// Whether `read` would not block. Otherwise the chunk waits, and `later` are fetched too.
-    fn fetch(&mut self, cx: &mut Cx<'_>, read: Read, later: impl Iterator<Item = Read>) -> bool {
-        if read.fetch(cx.journal) {
-            return true;
-        }
-        self.awaited = Some(read);
-        let mut budget = self.budget;
-        for read in later {
-            let Read::Content(_, len) = read else { break };
-            let Some(rest) = budget.checked_sub(len.into()) else {
-                break;
-            };
-            budget = rest;
-            read.prefetch(cx.journal);
-        }
-        false
-    }
-
-    const fn charge(&mut self, cost: u64) {
-        self.budget = self.budget.saturating_sub(cost);
-    }
-
-    fn push_image(&mut self, queue: QueueId, image: &Image<'_>, bytes: &[u8]) {
-        if self.count == 0 {
-            begin_counted(&mut self.images, Kind::Image, queue, Millis(0));
-        }
-        let content = ImageContent::Here { offset: 0, bytes };
-        Image { content, ..*image }.encode(&mut self.images);
-        self.count += 1;
-        self.charge(MESSAGE_COST + (image.key.len() + bytes.len()) as u64);
-        if self.images.len() >= RECORD_BYTES {
-            self.close_images();
-        }
-    }
-
-    fn close_images(&mut self) {
-        if self.count > 0 {
-            finish_counted(&mut self.images, core::mem::take(&mut self.count));
-            self.records.push(core::mem::take(&mut self.images).into());
-        }
     }
 }
 

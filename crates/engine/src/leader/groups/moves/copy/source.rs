@@ -7,7 +7,8 @@ use tanda_model::cluster::copy::{ChunkId, CopyChunk, CopyProgress, CopyRequest};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{GroupReply, Millis, QueueId, ReplyTo};
 
-use super::reader::{ChunkBuilder, QueueReader, Walk};
+use super::chunk::ChunkBuilder;
+use super::reader::{QueueReader, Walk};
 use super::window::WINDOW_MAX;
 use crate::leader::context::Cx;
 use crate::leader::groups::moves::frozen::graces;
