@@ -29,6 +29,7 @@ pub(super) fn create_queue(client: &mut Client<'_>, canary: Canary) -> Check {
         (Setting::BatchHeader, Some(HEADER.into())),
         (Setting::BatchRetention, Some(retention_ms.into())),
         (Setting::DedupWindow, Some(RETENTION_MS.into())),
+        (Setting::ResultRetention, Some(RETENTION_MS.into())),
     ]);
     client.apply(QUEUE, &Operation::Define(settings.values()))
 }

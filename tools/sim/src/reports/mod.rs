@@ -1,5 +1,6 @@
 //! The report test: a queue keeps exactly the states, results and errors of its tracked jobs,
-//! through crashes, leader changes, moves and a restore (`docs/development/internals/simulator.md`).
+//! through crashes, leader changes, moves and a restore
+//! (`docs/development/internals/simulator.md`).
 
 mod application;
 mod model;

@@ -19,8 +19,8 @@ fn the_canaries_are_found() {
         (Canary::ForgottenCancellations, 3, "keeps no job"),
         (Canary::ForgottenCloses, 0, "finishes with its last job"),
         (Canary::LenientCloses, 0, "finishes with its last job"),
-        (Canary::LostFinalJobs, 0, "is stored once"),
-        (Canary::RepeatedFinalJobs, 0, "is stored once"),
+        (Canary::LostFinalJobs, 1, "is stored once"),
+        (Canary::RepeatedFinalJobs, 1, "is stored once"),
     ] {
         let options = Options {
             canary,
