@@ -1,6 +1,6 @@
 # The benchmarks; docs/development/internals/benchmarking.md describes them.
 
-.PHONY: bench bench-aged bench-release bench-peers bench-jobs bench-processes bench-migrate bench-workers bench-attention
+.PHONY: bench bench-aged bench-release bench-peers bench-jobs bench-handles bench-processes bench-migrate bench-workers bench-attention
 
 ##@ Benchmarks
 
@@ -41,6 +41,12 @@ bench-jobs: ## each SDK beside its language's job libraries; rewrites docs/refer
 	TANDA=$(abspath $(or $(TANDA),$(BUILT)/tanda)) RUST_CLIENT=$(abspath $(RUST_CLIENT)) \
 		PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$(CURDIR)/sdk/python/src" \
 		$(JOBS)/venv/bin/python tools/bench/jobs/measure.py --profile $(PROFILE) $(ARGS) $(OPTIONS)
+
+bench-handles: ## results, progress and watches of tracked jobs, beside Celery and BullMQ; TANDA=FILE skips the build
+	$(if $(TANDA),,$(CARGO) build --profile $(PROFILE))
+	$(BENCH_JOBS) python-programs node-programs
+	TANDA=$(abspath $(or $(TANDA),$(BUILT)/tanda)) PYTHONDONTWRITEBYTECODE=1 \
+		PYTHONPATH="$(CURDIR)/sdk/python/src" $(JOBS)/venv/bin/python tools/bench/jobs/handles.py $(OPTIONS)
 
 bench-processes: ## Python's worker command with one and two processes, beside Celery and Dramatiq; TANDA=FILE skips the build
 	$(if $(TANDA),,$(CARGO) build --profile $(PROFILE))

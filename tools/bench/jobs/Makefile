@@ -1,4 +1,4 @@
-# Installs and builds the programs of `make bench-jobs` and `make bench-processes`.
+# Installs and builds the programs of `make bench-jobs`, `make bench-handles` and `make bench-processes`.
 # It needs no root, and starts no service.
 
 ROOT := $(abspath ../../..)
@@ -11,13 +11,15 @@ SERVERS := redis-server=8.8.0 postgresql=18.6
 export CGO_ENABLED := 0
 export GOFLAGS += -buildvcs=false
 
-.PHONY: programs python-programs node-tools fix lint lint-types
+.PHONY: programs python-programs node-programs node-tools fix lint lint-types
 
 python-programs: $(OUT)/conda/installed $(OUT)/venv/installed
 
-programs: python-programs $(OUT)/node_modules/installed
+node-programs: $(OUT)/node_modules/installed
 	$(MAKE) -C $(TYPESCRIPT) build
-	$(NODE_BIN)/esbuild typescript/client.ts --log-level=warning --outfile=$(OUT)/client.mjs
+	$(NODE_BIN)/esbuild typescript/*.ts --log-level=warning --outdir=$(OUT) --out-extension:.js=.mjs
+
+programs: python-programs node-programs
 	go -C go build -o $(OUT)/go-client .
 
 $(OUT)/conda/installed: Makefile

@@ -19,7 +19,7 @@ import redis
 from tanda import TandaError
 from tanda.management import Management
 
-from processes import running, when_ready
+from processes import Process, running, when_ready
 
 INSTALLED = Path(__file__).resolve().parents[3] / "target/jobs"
 BIN = INSTALLED / "conda/bin"
@@ -50,6 +50,8 @@ class Endpoint:
     env: dict[str, str] = field(default_factory=dict)
     # The CPU time of all nodes, which only a cluster reports.
     cpu_seconds: Callable[[], float] = lambda: 0
+    # Only of a single Tanda node.
+    process: Process | None = None
 
 
 @dataclass(frozen=True)
@@ -78,7 +80,7 @@ class Tanda:
                 api.request("GET", "/api/queues/%2F/jobs")
                 return int(json.load(api.getresponse())["messages"])
 
-            yield Endpoint(fila, unfinished, env={"TANDA_URL": f"http://{http}"})
+            yield Endpoint(fila, unfinished, env={"TANDA_URL": f"http://{http}"}, process=process)
 
 
 @dataclass(frozen=True)
