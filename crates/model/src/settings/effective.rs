@@ -148,6 +148,7 @@ pub struct QueueSettings {
 
 impl QueueSettings {
     /// Resolves every setting.
+    #[expect(clippy::too_many_lines, reason = "each setting has a line")]
     pub fn new(from: &Resolver<'_>) -> Self {
         use Setting as S;
         let number = |it| number(from, it);

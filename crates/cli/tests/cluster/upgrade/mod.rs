@@ -8,6 +8,7 @@ mod requests;
 mod tap;
 #[path = "../../../../runtime/src/cluster/link/tls.rs"]
 mod tls;
+mod tracking;
 
 use std::{collections::BTreeSet, env, path::PathBuf, time::Duration};
 
@@ -179,6 +180,7 @@ impl Upgrade {
             } else if self.releases[index] == Release::Current {
                 requests::assert_new_ones_are_refused(self.cluster.node(index));
             }
+            tracking::check(self.cluster.node(index), self.is_finalized);
             for path in [
                 "/api/overview",
                 "/api/queues",

@@ -105,11 +105,18 @@ const OLD: &[(&str, &str)] = &[
 ];
 
 /// Requests that need a cluster version which the previous release lacks.
-pub(super) const NEW: &[(&str, &str)] = &[(
-    "PUT /api/users/imported",
-    r#"{"tags":"","hashing_algorithm":"rabbit_password_hashing_pbkdf2_sha256",
+pub(super) const NEW: &[(&str, &str)] = &[
+    (
+        "PUT /api/users/imported",
+        r#"{"tags":"","hashing_algorithm":"rabbit_password_hashing_pbkdf2_sha256",
         "password_hash":"AAECAwQFBgcICQoLDA0ODxTE56M7zvew00TL+bw4s8IOKMvxCdIIyAfZyi6eagjm"}"#,
-)];
+    ),
+    (
+        "PATCH /api/tanda/queues/old-created/settings",
+        r#"{"max-results":5}"#,
+    ),
+    ("GET /api/tanda/reports/4:jobs:key", ""),
+];
 
 pub(super) fn create_queue(cluster: &Cluster) {
     cluster.retry(0, "queue create old-created --max-attempts 2");
