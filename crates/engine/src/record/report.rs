@@ -159,6 +159,13 @@ impl<'a> ReportRecord<'a> {
         out.push(SET);
     }
 
+    /// For a group whose clock is ahead.
+    pub(crate) fn shift_times(&mut self, ahead_ms: u64) {
+        if let Self::Set(images) = self {
+            (images.iter_mut()).for_each(|it| it.row.since = it.row.since.after_ms(ahead_ms));
+        }
+    }
+
     pub(crate) fn to_bytes(&self, queue: QueueId, now: Millis) -> Vec<u8> {
         let mut out = Vec::new();
         begin(&mut out, Kind::Report, queue, now);

@@ -75,10 +75,7 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
                 let window_ms = config.dedup_window_ms.min(policy_window_ms);
                 for _ in 0..reader.u32()? {
                     let key = KeyImage::decode(reader)?;
-                    if key
-                        .left
-                        .is_none_or(|left| window_end(left, window_ms) > now)
-                    {
+                    if (key.left).is_none_or(|left| window_end(left, window_ms) > now) {
                         lines.push(format!("{queue} {key:?}"));
                     }
                 }

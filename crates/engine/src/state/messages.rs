@@ -153,15 +153,11 @@ impl MessageChange<'_> {
             }
             Self::Lease(slot, change) => queue.change_lease(slot, change),
             Self::Classified(slot, Classified::Failed(failed)) => queue.count_try(slot, *failed),
-            Self::Classified(slot, Classified::Done(fields)) => {
-                queue.classify(slot, fields, segments)
-            }
+            Self::Classified(slot, Classified::Done(it)) => queue.classify(slot, it, segments),
             Self::Classified(slot, Classified::Rewritten(_, content)) => {
                 queue.rewrite(slot, content, segments)
             }
-            Self::Removed(slot, time, reason) => {
-                remove(queues, index, slot, time, reason, segments)
-            }
+            Self::Removed(slot, time, why) => remove(queues, index, slot, time, why, segments),
             Self::KeyReleased(id, time) => release_key(queues, index, id, time, None),
             Self::PageLoaded {
                 lane,

@@ -124,8 +124,8 @@ impl Process {
 
     pub(crate) fn begin_compaction(&mut self, now: Millis) {
         match self {
-            Self::Single(node) => _ = node.store_mut().compactor().begin(),
-            Self::Member(member) => _ = member.maintenance().begin_compaction(now),
+            Self::Single(node) => node.store_mut().compactor().begin(),
+            Self::Member(member) => member.maintenance().begin_compaction(now),
         }
     }
 

@@ -87,7 +87,7 @@ impl Feeds {
             };
             let waiters = core::mem::take(&mut feed.waiters);
             for (to, offset) in &waiters {
-                feed.answer(cx, *to, Some(*offset).filter(|_| !feed.is_ended));
+                feed.answer(cx, *to, (!feed.is_ended).then_some(*offset));
             }
             if !waiters.is_empty() && !feed.is_ended {
                 self.timers.set(queue, cx.now.after_ms(AWAIT_MS));

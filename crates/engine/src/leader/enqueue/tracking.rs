@@ -23,9 +23,20 @@ pub(super) fn may_be_tracked(queue: &Queue, new: &Incoming<'_>) -> bool {
     has_header || queue.reports.is_some() && !new.idempotency_key.is_empty()
 }
 
-/// `dedup` is the message's deduplication key.
+/// `keys` are the message's ID and its deduplication key.
+#[inline(always)]
+pub(super) fn report_of(
+    queue: &Queue,
+    config: &EngineConfig,
+    new: &Incoming<'_>,
+    keys: (MessageId, Option<u128>),
+    is_transient: bool,
+) -> Option<Tracking> {
+    (!is_transient && may_be_tracked(queue, new)).then(|| tracking(queue, config, new, keys))?
+}
+
 #[inline(never)]
-pub(super) fn tracking(
+fn tracking(
     queue: &Queue,
     config: &EngineConfig,
     new: &Incoming<'_>,

@@ -11,7 +11,7 @@ use super::due::due_of;
 use super::job_batch::{NamedJobBatch, is_blocked};
 use super::key_weight::{kept_weight, message_weight};
 use super::open_record::SharedBody;
-use super::tracking::{has_header, may_be_tracked, tracking};
+use super::tracking::{has_header, may_be_tracked, report_of};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::delivery::trim::Trimmer;
@@ -148,9 +148,7 @@ impl Writer<'_> {
             body_len: queue.limits().measure_body(new.form, new.content),
             is_spilled,
             job_batch,
-            report: (may_be_tracked(queue, new) && !is_transient)
-                .then(|| tracking(queue, config, new, (id, keys.dedup)))
-                .flatten(),
+            report: report_of(queue, config, new, (id, keys.dedup), is_transient),
             len: (new.content.len() + new.attributes.len()) as u32,
         };
         let may_record = Recorder::may_record_all(queue);

@@ -131,17 +131,7 @@ impl Settlements<'_> {
                 }
                 if let Some(lease) = self.lease_for_script(index, item) {
                     let pending_item = self.replies.defer(answer, results.len());
-                    let mut outcomes = LeaseOutcomes::new(self.core);
-                    outcomes.record(index, lease, item.settlement, data);
-                    let outcome = Outcome::of(item.settlement, data);
-                    outcomes.count_for_cooldown(cx.now, index, lease, outcome);
-                    let queue = self.core.queue_mut(index);
-                    Jobs::on_end(queue, cx.now, lease, JobEnd::Failed);
-                    let error = item.settlement.error(data);
-                    FailureWatch::on_answer(queue, cx.now, lease.slot, JobEnd::Failed, error);
-                    if let Some(tenants) = &mut queue.tenants {
-                        tenants.on_finish(lease.slot);
-                    }
+                    self.count_failure(cx.now, index, lease, item.settlement, data);
                     self.defer_nack_to_script(index, lease, pending_item, item, data);
                     // Placeholder until the script decides.
                     results.push(Ok(Millis(0)));
@@ -170,6 +160,28 @@ impl Settlements<'_> {
             Lsn::ZERO
         } else {
             queue.last_lsn
+        }
+    }
+
+    /// Counts a failure whose outcome a script will decide.
+    fn count_failure(
+        &mut self,
+        now: Millis,
+        index: QueueIndex,
+        lease: Lease,
+        settlement: Settlement,
+        data: &[u8],
+    ) {
+        let mut outcomes = LeaseOutcomes::new(self.core);
+        outcomes.record(index, lease, settlement, data);
+        let outcome = Outcome::of(settlement, data);
+        outcomes.count_for_cooldown(now, index, lease, outcome);
+        let queue = self.core.queue_mut(index);
+        Jobs::on_end(queue, now, lease, JobEnd::Failed);
+        let error = settlement.error(data);
+        FailureWatch::on_answer(queue, now, lease.slot, JobEnd::Failed, error);
+        if let Some(tenants) = &mut queue.tenants {
+            tenants.on_finish(lease.slot);
         }
     }
 
@@ -263,22 +275,8 @@ impl Settlements<'_> {
                 queue.requeue(slot, None);
                 continue;
             }
-            let consumer = self.core.consumers.identify(lease.consumer);
-            Recorder::new(self.core, index).record_by(slot, EventKind::LeaseExpired, consumer, &[]);
-            let error = b"the lease expired";
-            if !lease.is_reclaim() {
-                ReportLog::new(self.core, index).on_failure(cx, id, error);
-            }
-            let outcome = (!lease.is_reclaim()).then_some(Outcome::Failed { error });
-            LeaseOutcomes::new(self.core).count_for_cooldown(cx.now, index, lease, outcome);
+            self.count_expiry(cx, index, id, lease);
             let queue = self.core.store.queue_mut(index);
-            let holders = &self.core.consumers.holders;
-            if let Some(tenants) = queue.tenants.as_mut().filter(|_| holders.has_closed(lease)) {
-                tenants.on_abandon(slot);
-            }
-            if !lease.is_reclaim() {
-                Jobs::on_expired(queue, cx.now, lease, error, holders.has_closed(lease));
-            }
             let is_spent = RetryRules(queue).is_over_delivery_limit(slot, RequeueCause::Failed);
             if lease.is_reclaim() && !is_spent {
                 (scratch.requeues).requeue(self.core, cx.now, index, slot, RequeueCause::Failed);
@@ -319,6 +317,26 @@ impl Settlements<'_> {
         *self.settle_scratch = scratch;
         if any_requeued {
             Trimmer::new(self.core).trim_after_requeue(cx, index);
+        }
+    }
+
+    fn count_expiry(&mut self, cx: &mut Cx<'_>, index: QueueIndex, id: MessageId, lease: Lease) {
+        let slot = lease.slot;
+        let consumer = self.core.consumers.identify(lease.consumer);
+        Recorder::new(self.core, index).record_by(slot, EventKind::LeaseExpired, consumer, &[]);
+        let error = b"the lease expired";
+        if !lease.is_reclaim() {
+            ReportLog::new(self.core, index).on_failure(cx, id, error);
+        }
+        let outcome = (!lease.is_reclaim()).then_some(Outcome::Failed { error });
+        LeaseOutcomes::new(self.core).count_for_cooldown(cx.now, index, lease, outcome);
+        let queue = self.core.store.queue_mut(index);
+        let holders = &self.core.consumers.holders;
+        if let Some(tenants) = queue.tenants.as_mut().filter(|_| holders.has_closed(lease)) {
+            tenants.on_abandon(slot);
+        }
+        if !lease.is_reclaim() {
+            Jobs::on_expired(queue, cx.now, lease, error, holders.has_closed(lease));
         }
     }
 }

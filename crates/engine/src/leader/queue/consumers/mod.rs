@@ -80,7 +80,7 @@ impl QueueConsumers {
 
     /// The exclusive or single active consumer.
     pub(crate) fn sole(&self) -> Option<u32> {
-        self.exclusive().or(self.active())
+        self.exclusive().or_else(|| self.active())
     }
 
     pub(crate) const fn awaits_handover(&self) -> bool {

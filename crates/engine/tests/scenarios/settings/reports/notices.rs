@@ -99,7 +99,7 @@ fn the_job_of_a_schedule_has_a_notice() {
     let mut b = with_settings("");
     let mut request = build::set_schedule("jobs", "s", build::every(60_000));
     let headers = [(NAME_HEADER, "resize"), (ON_DEAD_LETTER_HEADER, "notify")];
-    request.spec.message.headers = args(&headers.map(|it| (it.0, Value::text(it.1)))).into();
+    request.spec.message.headers = args(&headers.map(|it| (it.0, Value::text(it.1))));
     request.spec.message.payload = "[1]".into();
     b.call(request).unwrap();
     b.advance(60_000);

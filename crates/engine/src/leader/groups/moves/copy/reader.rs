@@ -263,7 +263,7 @@ impl QueueReader<'_> {
         }
         match record.len() {
             0 => {}
-            ..RECORD_BYTES => self.chunk.push(record),
+            1..RECORD_BYTES => self.chunk.push(record),
             _ => {
                 self.chunk.push(record);
                 self.read_reports(cx)?;

@@ -177,10 +177,7 @@ impl ChunkWriter<'_> {
             }
             Kind::Report => {
                 let mut record = ReportRecord::decode(reader).ok()?;
-                if let ReportRecord::Set(images) = &mut record {
-                    (images.iter_mut())
-                        .for_each(|it| it.row.since = it.row.since.after_ms(ahead_ms));
-                }
+                record.shift_times(ahead_ms);
                 ReportLog::new(self.store, index).write_record(cx, &record);
             }
             Kind::Ledger => {
