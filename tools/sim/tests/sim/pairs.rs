@@ -21,7 +21,7 @@ fn the_first_seeds_hold_every_invariant_and_reach_most_pairs() {
 fn the_canaries_are_found() {
     for (canary, hint, invariant) in [
         (Canary::IgnoredCosts, 0, "no window exceeds"),
-        (Canary::IgnoredTenants, 0, "a key has the values"),
+        (Canary::IgnoredTenants, 2, "a key has the values"),
         (Canary::KeptPredecessors, 8, "the latest debounced"),
         (Canary::MergedGroups, 1, "is accounted for"),
         (Canary::StalledThrottles, 1, "keeps moving"),

@@ -57,6 +57,11 @@ fn tracking(
         key.map(ReportKey).filter(|it| queue.report(*it).is_some())
     };
     let tracked = match content.rare_header(TRACK_HEADER) {
+        // A redrive from a named dead-letter queue has no idempotency key.
+        Some(text) if new.origin == Origin::Redriven => match ReportKey::of(&text) {
+            key if is_part(queue, new, key) => Some((key, Role::Part)),
+            key => Some((key, Role::Job)),
+        },
         Some(text) if !is_reserved(&text) || new.origin == Origin::FinalJob => {
             Some((ReportKey::of(&text), Role::Job))
         }
