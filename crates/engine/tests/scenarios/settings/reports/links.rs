@@ -1,6 +1,6 @@
 //! The links of continuations. The parent, the parts and the final job share one queue.
 
-use tanda_model::manage::browse::{Filter, Peek};
+use tanda_model::manage::browse::{Filter, OpenRedrive, Peek, RedriveStep};
 use tanda_model::manage::job_batches::{CloseJobBatch, FinalJob};
 use tanda_model::manage::messages::ForgetTenant;
 use tanda_model::manage::reports::{
@@ -9,10 +9,10 @@ use tanda_model::manage::reports::{
 use tanda_model::report::{
     CONTINUED_HEADER, DEPTH_HEADER, Link, ReportKey, TRACK_HEADER, batch_name, final_key,
 };
-use tanda_model::{Content, DepartureReason, MessageId};
+use tanda_model::{Content, DepartureReason, MessageId, Reclassify};
 
 use super::super::VHOST;
-use super::{completion, failure, queue_name, tracked, with_settings};
+use super::{abandonment, completion, failure, queue_name, tracked, with_settings};
 use crate::harness::Msg;
 use crate::scenarios::broker::{Broker, job};
 
@@ -178,4 +178,27 @@ fn a_part_that_outlasts_the_erasure_of_its_tenant_has_a_retention() {
     b.restart(0);
     b.advance(2_000);
     assert!(b.segments().is_empty());
+}
+
+#[test]
+fn a_part_that_returns_from_a_named_dead_letter_queue_stores_its_result() {
+    let mut b = with_settings("dead-letter-queue=dead");
+    let link = begin(&mut b, tracked("p"), 1).unwrap();
+    b.offer(part(&link, 0));
+    b.settle_next("boom", abandonment);
+    let (vhost, name) = (VHOST, "dead".to_owned());
+    let from = b.call(OpenRedrive { vhost, name }).unwrap();
+    b.call(RedriveStep {
+        queue: from.queue,
+        positions: 0..from.end,
+        filter: Filter::default(),
+        to: None,
+        count: 1,
+        permitted: [("jobs".to_owned(), true)].into(),
+        reclassify: Reclassify::All,
+        dry_run: None,
+    })
+    .unwrap();
+    b.complete_next("1");
+    assert_eq!(b.results([&key_of(&link, 0)]), "1");
 }
