@@ -33,7 +33,7 @@ pub(super) fn ended(reason: DepartureReason) -> JobReport {
         Kind::Completed | Kind::Delivered => JobState::Completed,
         Kind::DeadLettered | Kind::Failed | Kind::Expired | Kind::Dropped => JobState::Failed,
         Kind::Purged | Kind::Cancelled | Kind::Replaced => JobState::Cancelled,
-        Kind::Redriven | Kind::Unknown | Kind::Other(_) => JobState::Unknown,
+        Kind::Redriven | Kind::Unknown | Kind::Other(_) => JobState::default(),
     };
     JobReport {
         error: (state == JobState::Failed).then(|| summary.to_owned()),
