@@ -25,6 +25,7 @@ SEGMENT = quote(NAME, safe="")
 # These need no credentials.
 OPEN = {"/api/tanda/health", "/api/tanda/session"}
 # It answers 426 to a plain request; the CLI's tests cover it.
+NEED_A_LEASE = ("/continuation", "/part-results")
 UPGRADE = "/api/tanda/upgrade"
 
 
@@ -120,7 +121,9 @@ class Operations(unittest.TestCase):
             return f"{path}?user={USER}"
         if any(part in path for part in ["/store", "/redrives", "/removals", "/messages/"]):
             values["vhost"] = "/"
-        return fill(path, lambda before, name: values.get(before, values.get(name, NAME)))
+        values["reports"] = f"{len(NAME.encode())}:{NAME}:key"
+        url = fill(path, lambda before, name: values.get(before, values.get(name, NAME)))
+        return f"{url}?attempt=1&redrives=0" if path.endswith(NEED_A_LEASE) else url
 
     def assert_documented(self, method, path, response):
         responses = DOCUMENT["paths"][path][method]["responses"]
@@ -165,7 +168,11 @@ class Operations(unittest.TestCase):
         def check(method, path):
             if method == "get":
                 response = call(method, self.existing(path))
-                is_expected = response.status_code == 426 if path == UPGRADE else response.ok
+                is_expected = response.ok
+                if path == UPGRADE or path.endswith("/reports"):
+                    is_expected = response.status_code == 426
+                elif path.endswith(NEED_A_LEASE):
+                    is_expected = response.json()["error"]["code"] == "lease_lost"
                 self.assertTrue(is_expected, response.text)
                 self.assert_documented(method, path, response)
 

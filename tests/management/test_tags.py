@@ -31,7 +31,7 @@ RULES = [
     (ALL, "(vhost|user|key)-limits", ADMINISTRATOR),
     ("get", "connection-losses", ADMINISTRATOR),
     ("delete", "connections/username", ADMINISTRATOR),
-    (ALL, "queues|exchanges|bindings|store|connections|channels|consumers", MANAGEMENT),
+    (ALL, "queues|exchanges|bindings|store|connections|channels|consumers|reports", MANAGEMENT),
     ("get", "overview|attention|access|queue-settings|extensions|deprecated-features", MANAGEMENT),
     ("get", "health/checks|healthchecks|aliveness-test|version|tenants", MANAGEMENT),
     ("get", "running|events", MANAGEMENT),

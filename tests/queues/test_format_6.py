@@ -86,7 +86,8 @@ def test_the_fixtures_have_every_kind_of_record():
     documented = {int(kind): name for kind, name in re.findall(r"(?m)^\| (\d+) \| (\w+)", table)}
     # Version 6 adds no kind to the records of a corrected clock or of a deleted queue.
     names = ["7", "7-batches", "6", "6-groups", "6-jobs", "5-clock", "5-orphans"]
-    found = set().union(*(stored_records.kinds(FIXTURES / f"format-{it}.tar.gz") for it in names))
+    names = [*(f"format-{it}" for it in names), "reports-10"]
+    found = set().union(*(stored_records.kinds(FIXTURES / f"{it}.tar.gz") for it in names))
     assert "ScheduleFired" in documented.values()
     assert [name for kind, name in documented.items() if kind not in found] == []
 

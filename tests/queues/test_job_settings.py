@@ -9,6 +9,7 @@ from checks import until
 DEFAULTS = {
     "max_attempts": 3,
     "has_default_attempts": True,
+    "has_reports": True,
     "priority_header": "tanda-priority",
     "ttl_header": "tanda-ttl-ms",
     "cost_header": None,

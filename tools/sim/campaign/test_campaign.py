@@ -62,11 +62,12 @@ def test_a_campaign_continues_after_a_failure_and_keeps_its_results_if_it_is_kil
 
 
 def test_an_interrupt_fails_no_seed_and_prints_the_results(tmp_path):
-    script = 'echo >>"$0.log"; [ $(wc -l <"$0.log") -le 10 ] || { kill $PPID; exec sleep 600; }'
+    is_last = f'[ $(wc -l <"$0.log") -gt {len(WEIGHTS)} ]'
+    script = f'echo >>"$0.log"; if {is_last}; then kill $PPID; exec sleep 600; fi'
     with start(tmp_path, script, "--duration", "1h", "--cores", "1") as campaign:
         output = campaign.stdout.read()
     assert campaign.returncode == 128 + signal.SIGINT
-    assert re.search(r"^10 seeds in [\d.]+ core-hours, 0 failed", output, re.MULTILINE)
+    assert re.search(rf"^{len(WEIGHTS)} seeds in [\d.]+ core-hours, 0 failed", output, re.MULTILINE)
     assert len(re.findall(r"^(--\w+|single node) +1 +0 ", output, re.MULTILINE)) == len(WEIGHTS)
 
 

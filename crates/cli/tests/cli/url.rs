@@ -39,6 +39,7 @@ const IN_VHOST: &str = "\
     queue peek q => second
     send q later --delay 1h --idempotency-key k
     message show q --idempotency-key k => later
+    message report 1:q:k => waiting
     message release q --idempotency-key k => released
     message cancel q --idempotency-key k => cancelled
     queue remove q --contains first --dry-run => would remove 1 job
