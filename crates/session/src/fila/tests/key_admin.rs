@@ -233,7 +233,7 @@ fn set_and_get_permissions() {
     let mut peer = open(Some(BITS));
     let set = SetAcl {
         key_id: "k7",
-        permissions: granted(&["produce", "consume", "admin"]),
+        permissions: granted(&["produce", "consume", "admin", "track"]),
     };
     let (_, request) = ask(&mut peer, &set);
     let grants = Permission::ALL.map(|permission| Grant {
@@ -277,7 +277,7 @@ fn set_and_get_permissions() {
         error_code: ErrorCode::Ok,
         key_id: "k7",
         is_superadmin: false,
-        permissions: granted(&["produce", "consume", "admin"]),
+        permissions: granted(&["produce", "consume", "admin", "track"]),
     };
     assert_eq!(frame.decode::<GetAclResult<'_>>(), expected);
     let frame = answer(&mut peer, &get, AdminReply::Acl(Err(ApiKeyNotFound)));
