@@ -135,8 +135,7 @@ async def stored_results(jobs: tanda.AsyncJobs, server: Endpoint) -> None:
                     *map(send, range(len(handles), len(handles) + 1000))
                 )
                 await jobs.wait(handles[-1], 60)
-            while server.unfinished():
-                await asyncio.sleep(0.1)
+            await asyncio.gather(*(jobs.wait(it, 60) for it in handles[-10_000:]))
             times = [await time_lookup(it) for it in random.sample(handles, 10 * SAMPLES)]
             print(
                 f"with {count:,} results, the broker has {memory_mib(server):.0f} MiB,"
