@@ -38,8 +38,8 @@ async def with_tanda(role: str, concurrency: int) -> None:
                 await asyncio.to_thread(exit_after_input)
         for seconds in PHASES_S:
             start_s = time.monotonic()
-            askers = (ask_until(start_s + seconds, f"t{it}") for it in range(concurrency))
-            print(sum(await asyncio.gather(*askers)) / (time.monotonic() - start_s))
+            callers = (ask_until(start_s + seconds, f"t{it}") for it in range(concurrency))
+            print(sum(await asyncio.gather(*callers)) / (time.monotonic() - start_s))
 
 
 def answer() -> str:

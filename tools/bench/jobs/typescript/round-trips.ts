@@ -45,12 +45,12 @@ async function ask(library: Library, concurrency: number): Promise<void> {
   for (const milliseconds of PHASES_MS) {
     const start = performance.now();
     let count = 0;
-    const askers = Array.from({ length: concurrency }, async (_, index) => {
+    const callers = Array.from({ length: concurrency }, async (_, index) => {
       for (; performance.now() < start + milliseconds; count++) {
         strictEqual(await library.ask(`t${index}`), TEXT);
       }
     });
-    await Promise.all(askers);
+    await Promise.all(callers);
     console.log(String((count / (performance.now() - start)) * 1000));
   }
 }
