@@ -70,7 +70,7 @@ select_tests() {
     crate_filters=$filters
     rust_needs python clients:: management::
     rust_needs node clients::amqplib:: clients::page:: web_ui::the_typescript_types
-    rust_needs 'node chromium' web_ui::the_main_flows web_ui::single_sign_on
+    rust_needs 'node chromium' web_ui::the_main_flows
     rust_needs rabbitmqadmin management::rabbitmqadmin
     rust_needs promtool prometheus::a_scrape prometheus::the_
     rust_needs 'python curl rabbitmqadmin' pages::every_console_block

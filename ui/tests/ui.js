@@ -1,8 +1,10 @@
 // Operates the UI as a user does, by roles and labels.
 
-import { basename, join } from "node:path";
+import { basename } from "node:path";
+import { bundle } from "../scripts/bundle.js";
 
-const ASSETS = join(import.meta.dirname, "../../crates/management/assets");
+/** The sources replace the binary's bundle, which saves a rebuild of the broker. */
+const fresh = process.env.FRESH_BUNDLE ? await bundle() : undefined;
 
 export class Ui {
   /** @type {string[]} Script errors, policy violations, server errors and alert boxes. */
@@ -16,7 +18,7 @@ export class Ui {
     page.on("dialog", (dialog) => this.problems.push(`alert: ${dialog.message()}`));
     page.on("console", (message) => {
       // Chromium logs every refused request. The tests provoke all of these, but never a 403.
-      const isExpected = /status of 40[014]/.test(message.text());
+      const isExpected = /status of 4(0[0149]|12)/.test(message.text());
       if (message.type() === "error" && !isExpected) {
         this.problems.push(`${message.text()} (${message.location().url})`);
       }
@@ -26,11 +28,12 @@ export class Ui {
   /** @param {import("playwright-core").Browser} browser @param {string} url */
   static async open(browser, url) {
     const context = await browser.newContext({ viewport: { width: 1360, height: 860 } });
-    // The bundle on disk replaces the one in the binary, which saves a rebuild of the broker.
-    if (process.env.FRESH_BUNDLE) {
-      await context.route("**/ui/app.{js,css}", (route) =>
-        route.fulfill({ path: join(ASSETS, basename(route.request().url())) }),
-      );
+    if (fresh) {
+      await context.route("**/ui/app.{js,css}", (route) => {
+        const name = basename(route.request().url());
+        const contentType = name.endsWith(".js") ? "text/javascript" : "text/css";
+        return route.fulfill({ contentType, body: fresh.get(name) });
+      });
     }
     const ui = new Ui(await context.newPage(), url);
     await ui.page.goto(url);

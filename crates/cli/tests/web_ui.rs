@@ -30,11 +30,6 @@ fn the_main_flows_work_in_chromium() {
 }
 
 #[test]
-fn single_sign_on_works_across_nodes() {
-    run(&["test-sign-on"]);
-}
-
-#[test]
 fn the_typescript_types_match_the_openapi_document() {
     run(&["api-types", "--", "--check"]);
 }

@@ -104,13 +104,18 @@ function describe(response: Response, body?: Schemas["ErrorResponse"] | Schemas[
   return text.replace(/^the /, "The ").replace(/^there /, "There ");
 }
 
+/** The broker refuses a request whose object is not in this state. */
+const CONDITIONS = { absent: { "if-none-match": "*" }, present: { "if-match": "*" } };
+export type Condition = keyof typeof CONDITIONS;
+
 export function send<M extends Method, P extends PathOf<M>>(
   method: M,
   path: P,
   params: Params<P>,
-  { body, query }: { body?: Body<P, M>; query?: Query } = {},
+  { body, query, only }: { body?: Body<P, M>; query?: Query; only?: Condition } = {},
 ): Promise<Reply<P, M>> {
-  const init = { method: method.toUpperCase(), body: JSON.stringify(body) };
+  const headers = only && CONDITIONS[only];
+  const init = { method: method.toUpperCase(), headers, body: JSON.stringify(body) };
   return request(urlOf(path, params, query), init) as Promise<Reply<P, M>>;
 }
 

@@ -6,7 +6,13 @@ import { messageOf } from "../api/client";
 export class Values {
   constructor(private readonly data: FormData) {}
 
+  /** Without the spaces at its ends, which nobody sees in a field. */
   text(name: string): string {
+    return this.exact(name).trim();
+  }
+
+  /** For passwords and payloads. */
+  exact(name: string): string {
     return String(this.data.get(name) ?? "");
   }
 
@@ -34,7 +40,7 @@ export class Values {
   object(name: string): Record<string, unknown> {
     let value: unknown;
     try {
-      value = JSON.parse(this.text(name).trim() || "{}");
+      value = JSON.parse(this.text(name) || "{}");
     } catch (error) {
       throw new Error(`The field “${name}” is not valid JSON: ${messageOf(error)}`);
     }

@@ -10,7 +10,7 @@ export function Publish(props: { vhost: string; exchange?: string; queue?: strin
   const run = async (values: Values) => {
     const body = {
       routing_key: queue ?? values.text("routing_key"),
-      payload: values.text("payload"),
+      payload: values.exact("payload"),
       payload_encoding: values.has("base64") ? "base64" : "string",
       properties: {
         delivery_mode: values.has("persistent") ? 2 : 1,

@@ -17,7 +17,7 @@ export function Login() {
   const { busy, error, onSubmit } = useSubmit(async (values) => {
     signOnFailure.set(undefined);
     try {
-      await logIn(values.text("user"), values.text("password") || values.text("key").trim());
+      await logIn(values.text("user"), values.exact("password") || values.text("key"));
     } catch (error) {
       // The API's own hint is about the Authorization header.
       if (!(error instanceof ApiError && error.status === 401)) throw error;

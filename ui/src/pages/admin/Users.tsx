@@ -56,7 +56,7 @@ export function EditUser({ user }: { user?: UserInfo }) {
     }
     const tags = values.list("tags");
     tags.forEach(checkTag);
-    const body = { tags, password: values.text("password") || undefined };
+    const body = { tags, password: values.exact("password") || undefined };
     await send("put", "/api/users/{name}", { name }, { body });
     navigate("users", name);
     return "The user was saved.";

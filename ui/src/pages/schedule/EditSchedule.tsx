@@ -140,7 +140,7 @@ function read(values: Values, old?: Schedule) {
   const ms = (name: string) =>
     (parse({ name, type: "duration" }, values.text(name)) as number | null) ?? undefined;
   // A text area changes line ends, which must not change a payload that was left as it is.
-  const [typed, stored] = [values.text("payload"), old?.message.payload];
+  const [typed, stored] = [values.exact("payload"), old?.message.payload];
   const lines = (it?: string) => it?.replace(/\r\n?/g, "\n");
   return {
     cron: text("cron"),
