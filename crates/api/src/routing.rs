@@ -70,6 +70,9 @@ pub struct Publish {
 pub struct Published {
     /// False if the message matched no binding and was discarded.
     pub routed: bool,
+    /// The message was dropped, because an earlier one has its deduplication key.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub duplicate: bool,
 }
 
 /// A message for the route tester.

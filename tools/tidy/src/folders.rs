@@ -195,6 +195,7 @@ pub const HTTP: Order = Order {
         "peers",
         "auth",
         "buffered_body",
+        "condition",
         "route_table",
         "access",
         "views",

@@ -7,6 +7,7 @@ mod access;
 mod auth;
 mod buffered_body;
 mod cluster;
+mod condition;
 mod deps;
 mod endpoints;
 mod monitor;

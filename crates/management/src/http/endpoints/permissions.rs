@@ -23,6 +23,7 @@ use crate::http::access::{
 };
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
+use crate::http::condition::Condition;
 use crate::http::protocol::{Answer, EmptyAnswer, Json, Problem, bad, object, put_status, text};
 use crate::http::queries::vhosts;
 use crate::http::route_table::{Route, Routes, dialect::Dialect};
@@ -42,6 +43,7 @@ pub(super) fn routes(routes: &mut Routes) {
         routes.get(path, "Show permissions", permission);
         routes
             .put(path, "Set permissions", set_permission)
+            .conditional()
             .body::<PutPermission>();
         routes.delete(path, "Clear permissions", clear_permission);
 
@@ -116,6 +118,7 @@ async fn set_permission(
     state: Api,
     auth: AuthContext,
     Path((vhost, user)): Path<(String, String)>,
+    condition: Condition,
     body: BufferedBody,
 ) -> EmptyAnswer {
     auth.require_superadmin("SetPermissions")?;
@@ -129,9 +132,10 @@ async fn set_permission(
         user: user.clone(),
         vhost: vhost.clone(),
     };
-    let is_new = !find(&state, &auth, &user)?
-        .permissions
-        .contains_key(&*vhost);
+    let exists = || find(&state, &auth, &user).map(|it| it.permissions.contains_key(&*vhost));
+    let object = format!("the access of {user:?} to the virtual host {vhost:?}");
+    let _guard = condition.check(object, async { exists() }).await?;
+    let is_new = !exists()?;
     change(&state, admin_call::SetPermissions { new }, &user, &vhost).await?;
     auth.audit_success("SetPermissions", &format!("{user} in {vhost}"));
     Ok(put_status(is_new))

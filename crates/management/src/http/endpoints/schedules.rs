@@ -22,6 +22,7 @@ use crate::definitions::schedule::{NewSchedule, to_json};
 use crate::explain::schedules::{miss_text, refusal_text};
 use crate::http::auth::{AuthContext, scope::Scope};
 use crate::http::buffered_body::BufferedBody;
+use crate::http::condition::Condition;
 use crate::http::protocol::{
     Answer, EmptyAnswer, Json, Problem, Query, bad, long_key, no_query, object,
 };
@@ -57,6 +58,7 @@ pub(super) fn routes(routes: &mut Routes) {
         routes.get(&path(""), "Show a schedule", show);
         routes
             .put(&path(""), "Create or change a schedule", set)
+            .conditional()
             .body::<api::ScheduleSpec>();
         routes.delete(&path(""), "Delete a schedule", delete);
         routes.post(&path("/run"), "Store a schedule's job now", run);
@@ -117,6 +119,7 @@ async fn set(
     auth: AuthContext,
     path: Params,
     query: RawQuery,
+    condition: Condition,
     body: BufferedBody,
 ) -> Result<(StatusCode, Json<Schedule>), Problem> {
     let target = Target::open(&state, auth, "SetSchedule", path.0, may_change).await?;
@@ -124,6 +127,16 @@ async fn set(
     let name = target.name.clone();
     let new = blocking::run(move || NewSchedule::parse(&name, object(&body)?).map_err(bad));
     let new = new.await??;
+    let exists = async {
+        Ok(state
+            .client
+            .ask(target.action(ScheduleAction::Show))
+            .await?
+            .is_ok())
+    };
+    let _guard = condition
+        .check(format!("the schedule {:?}", target.name), exists)
+        .await?;
     let request = SetSchedule {
         vhost: target.vhost,
         queue: target.queue.clone(),

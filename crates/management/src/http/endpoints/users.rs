@@ -31,6 +31,7 @@ use crate::http::access::{
 };
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
+use crate::http::condition::Condition;
 use crate::http::protocol::{
     Answer, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, bad, no_user, object, put_status, text,
 };
@@ -66,6 +67,7 @@ pub(super) fn routes(routes: &mut Routes) {
     routes
         .put("/api/users/{name}", "Create or update a user", put)
         .error_object()
+        .conditional()
         .body::<PutUser>();
     routes
         .delete("/api/users/{name}", "Delete a user", remove)
@@ -137,6 +139,7 @@ async fn put(
     auth: AuthContext,
     Extension(dialect): Extension<Dialect>,
     Path(name): Path<String>,
+    condition: Condition,
     body: BufferedBody,
 ) -> EmptyAnswer {
     auth.require_superadmin("PutUser")?;
@@ -146,7 +149,18 @@ async fn put(
         Some(value) => limits::read(value).map_err(bad)?,
     };
     let mut password = password_of(&state, &body).await?;
-    let before = state.authenticator.newest().users.find(&name).cloned();
+    let stored = || state.authenticator.newest().users.find(&name).cloned();
+    let exists = async { Ok(stored().is_some()) };
+    let _guard = condition
+        .check(format!("the user {name:?}"), exists)
+        .await?;
+    let before = stored();
+    if before.is_none() && dialect == Dialect::Tanda && name.contains(':') {
+        return Err(bad(format!(
+            "the user {name:?} could not log in over HTTP, where a colon ends the name; choose a \
+             name without a colon"
+        )));
+    }
     // Setting the same hash again must not close the user's connections.
     if let (PasswordChange::Set(hash), Some(before)) = (&password, &before)
         && Authenticator::is_rehash_of(before, hash)

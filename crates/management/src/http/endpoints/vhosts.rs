@@ -25,6 +25,7 @@ use crate::http::access::permissions;
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
 use crate::http::cluster;
+use crate::http::condition::Condition;
 use crate::http::protocol::{
     Answer, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, bad, no_vhost, object, put_status,
     refused,
@@ -42,6 +43,7 @@ pub(super) fn routes(routes: &mut Routes) {
         routes.get("/api/vhosts/{name}", "Show a virtual host", one);
         routes
             .put("/api/vhosts/{name}", "Create or update a virtual host", put)
+            .conditional()
             .body::<PutVhost>();
         routes.delete("/api/vhosts/{name}", "Delete a virtual host", remove);
     });
@@ -143,10 +145,15 @@ async fn put(
     state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
+    condition: Condition,
     body: BufferedBody,
 ) -> EmptyAnswer {
     auth.require_superadmin("CreateVhost")?;
     let change = MetadataChange::from_body(object(&body)?).map_err(bad)?;
+    let exists = async { Ok(metadata_of(&state, &name).await?.is_some()) };
+    let _guard = condition
+        .check(format!("the virtual host {name:?}"), exists)
+        .await?;
     let before = metadata_of(&state, &name).await?;
     let is_new = before.is_none();
     let request = admin_call::CreateVhost { name: name.clone() };

@@ -18,6 +18,7 @@ use axum::{
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 
 use super::{
+    condition,
     peers::Missing,
     protocol::{Json, Parameter, Problem},
     state::{Api, ApiState},
@@ -47,6 +48,8 @@ pub(crate) struct Route {
     pub(crate) has_rabbitmq_errors: bool,
     /// Whether RabbitMQ lacks the route, although the path is among its own.
     pub(crate) is_native: bool,
+    /// Whether the handler checks a [`condition::Condition`].
+    pub(crate) is_conditional: bool,
     handler: MethodRouter<Arc<ApiState>>,
 }
 
@@ -93,6 +96,7 @@ impl Routes {
             may_be_partial: false,
             has_rabbitmq_errors: is_rabbitmq_path(path),
             is_native: false,
+            is_conditional: false,
             handler: routing::on(filter, move |state: Api, request| handler(request, state.0)),
         })
     }
@@ -121,6 +125,9 @@ impl Routes {
                 route.query.push((tenant_alias::ALIAS, about));
                 handler = handler.route_layer(middleware::map_request(tenant_alias::rename));
             }
+            if route.method != Method::GET && !route.is_conditional {
+                handler = handler.route_layer(middleware::map_request(condition::refuse));
+            }
             router.route(&route.path, handler)
         };
         let router = self.0.iter_mut().fold(Router::new(), add);
@@ -144,6 +151,12 @@ impl Route {
     /// Documents query parameters.
     pub(crate) fn query(&mut self, parameters: &[Parameter]) -> &mut Self {
         self.query.extend(parameters);
+        self
+    }
+
+    /// Accepts `If-Match` and `If-None-Match`.
+    pub(crate) const fn conditional(&mut self) -> &mut Self {
+        self.is_conditional = true;
         self
     }
 

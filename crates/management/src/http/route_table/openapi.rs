@@ -151,5 +151,12 @@ fn parameters(route: &Route) -> Value {
     let query = route.query.iter().map(|(name, description)| {
         json!({"name": name, "in": "query", "description": description, "schema": text})
     });
-    path.chain(query).collect()
+    let conditions = [
+        ("If-None-Match", "`*` fails with 412 if the object exists"),
+        ("If-Match", "`*` fails with 412 unless the object exists"),
+    ];
+    let conditions = conditions.iter().filter(|_| route.is_conditional).map(|(name, description)| {
+        json!({"name": name, "in": "header", "description": description, "schema": text})
+    });
+    path.chain(query).chain(conditions).collect()
 }

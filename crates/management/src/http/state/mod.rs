@@ -3,6 +3,7 @@
 pub(crate) mod body_budget;
 pub(crate) mod browse;
 mod concurrency;
+mod path_locks;
 pub(crate) mod refresh;
 pub(crate) mod report_feeds;
 pub(crate) mod sessions;
@@ -21,6 +22,7 @@ use tokio::sync::{Mutex, watch};
 use self::{
     body_budget::BodyBudget,
     concurrency::{Browsing, ListLimit, ScanLimiter, VhostRequests},
+    path_locks::PathLocks,
     report_feeds::ReportFeeds,
     sessions::Sessions,
 };
@@ -40,6 +42,7 @@ pub(crate) struct ApiState {
     pub(crate) browsing: Browsing,
     pub(crate) vhost_requests: VhostRequests,
     pub(crate) sessions: Sessions,
+    pub(crate) path_locks: PathLocks,
     pub(crate) scan_limiter: ScanLimiter,
     /// Scrapes of a cluster hold it in turn, so that they see each counter in order.
     pub(crate) counter_history: Arc<Mutex<CounterHistory>>,
@@ -64,6 +67,7 @@ impl ApiState {
             browsing: Browsing::default(),
             vhost_requests: VhostRequests::default(),
             sessions: Sessions::default(),
+            path_locks: PathLocks::default(),
             scan_limiter: ScanLimiter::default(),
             counter_history: Arc::default(),
             bound_key_counter_history: Arc::default(),

@@ -26,6 +26,7 @@ use crate::admin::Admin;
 use crate::http::access;
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
+use crate::http::condition::Condition;
 use crate::http::principal;
 use crate::http::protocol::changes;
 use crate::http::protocol::{
@@ -57,9 +58,11 @@ pub(super) fn routes(routes: &mut Routes) {
         let show = move |state, auth, Path((vhost, name)): PolicyPath| async move {
             of(state, auth).find(vhost, &name).await.map(Json)
         };
-        let set = move |state, auth, path: PolicyPath, body: BufferedBody| async move {
+        let set = move |state, auth, path: PolicyPath, condition, body: BufferedBody| async move {
             let Path((vhost, name)) = path;
-            of(state, auth).set(&vhost, name, object(&body)?).await
+            of(state, auth)
+                .set(&vhost, name, object(&body)?, condition)
+                .await
         };
         let clear = move |state, auth, Path((vhost, name)): PolicyPath| async move {
             of(state, auth).clear(&vhost, name).await
@@ -71,7 +74,10 @@ pub(super) fn routes(routes: &mut Routes) {
         routes.get(&format!("/api/{base}/{{vhost}}"), "List policies", list);
         let path = format!("/api/{base}/{{vhost}}/{{name}}");
         routes.get(&path, "Show a policy", show);
-        routes.put(&path, "Set a policy", set).body::<Policy>();
+        routes
+            .put(&path, "Set a policy", set)
+            .conditional()
+            .body::<Policy>();
         routes.delete(&path, "Delete a policy", clear);
         let path = format!("/api/tanda/vhosts/{{vhost}}/{base}/{{name}}");
         routes.get(&path, "Show where a policy applies", status);
@@ -210,11 +216,19 @@ impl Policies {
         vhost: &str,
         name: String,
         body: Map<String, Value>,
+        condition: Condition,
     ) -> EmptyAnswer {
         let (action, object) = self.authorize("Set", vhost, &name)?;
         let info = vhosts::find(&self.state, vhost).await?;
         let entry = self.read_entry(info.id, name, body).await?;
         self.check_entry(&action, &info, &entry).await?;
+        let exists = async {
+            let all = listing::policies(&mut self.state.client.clone(), info.id).await?;
+            Ok(all.iter().any(|it| it.id() == entry.id()))
+        };
+        let _guard = condition
+            .check(format!("the policy {:?}", entry.id().1), exists)
+            .await?;
         let auth = self.changing(&info, entry.id().1, Some(&entry)).await;
         let request = SetPolicies {
             vhost: info.id,

@@ -26,6 +26,7 @@ use crate::definitions::{
 use crate::http::access::quotas::change as change_limits;
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
+use crate::http::condition::Condition;
 use crate::http::protocol::{Answer, EmptyAnswer, Json, Problem, bad, object, put_status, refused};
 use crate::http::queries::cluster_name;
 use crate::http::route_table::Routes;
@@ -137,7 +138,7 @@ async fn set(
                     .map(|it| ("queue-types".to_owned(), it.into())),
             );
             operator_policies(state, auth)
-                .set(&vhost, name, policy)
+                .set(&vhost, name, policy, Condition::NONE)
                 .await
         }
         (OPERATOR_COMPONENT, _) => Err(bad("\"value\" must be an object")),

@@ -27,6 +27,7 @@ use crate::http::auth::{
     scope::{Scope, exchange_name},
 };
 use crate::http::buffered_body::BufferedBody;
+use crate::http::condition::Condition;
 use crate::http::protocol::{Answer, EmptyAnswer, Json, LIST_OPTIONS, Problem, Row, object};
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
@@ -41,7 +42,10 @@ pub(super) fn routes(routes: &mut Routes) {
     for path in [to_queue, to_exchange] {
         let route = routes.get(path, "List the bindings between two ends", list_between);
         route.query(LIST_OPTIONS).returns::<Listing<Binding>>();
-        routes.post(path, "Create a binding", bind).body::<Bind>();
+        routes
+            .post(path, "Create a binding", bind)
+            .conditional()
+            .body::<Bind>();
         let path = format!("{path}/{{properties_key}}");
         routes.get(&path, "Show a binding", one);
         routes.delete(&path, "Delete a binding", unbind);
@@ -193,6 +197,7 @@ async fn bind(
     state: Api,
     auth: AuthContext,
     Path(ends): Path<Ends>,
+    condition: Condition,
     body: BufferedBody,
 ) -> Result<Response, Problem> {
     let scope = ends.scope(auth.clone(), "Bind");
@@ -201,12 +206,19 @@ async fn bind(
     let mut spec = ends.spec(&key, arguments(body.arguments)?);
     spec.vhost = scope.open(&state, |it| it.authorize_binding(&spec)).await?;
     let args = arguments::decode(&spec.args);
+    // An equivalent binding can have another encoding of its arguments.
+    let stored_key = async || {
+        let list = ends.read(&state, &auth).await?;
+        let mut with_key = list.rows().filter(|it| *it.row.key == *key);
+        let stored = with_key.find(|it| arguments::decode(&it.row.args) == args);
+        Ok::<_, Problem>(stored.map(|it| it.properties_key()))
+    };
+    let exists = async { Ok(stored_key().await?.is_some()) };
+    let _guard = condition.check("the binding".to_owned(), exists).await?;
     scope.finish(state.client.ask(admin_call::Bind { spec }).await?)?;
-    // An equivalent binding may have existed, with another encoding of its arguments.
-    let list = ends.read(&state, &auth).await?;
-    let mut with_key = list.rows().filter(|it| *it.row.key == *key);
-    let stored = with_key.find(|it| arguments::decode(&it.row.args) == args);
-    let location = stored.map(|it| [(header::LOCATION, ends.location(&it.properties_key()))]);
+    let location = stored_key()
+        .await?
+        .map(|it| [(header::LOCATION, ends.location(&it))]);
     Ok((StatusCode::CREATED, location, ()).into_response())
 }
 

@@ -29,6 +29,7 @@ use crate::http::auth::{
     scope::{Scope, declared, exchange_name, no_exchange, permission_name},
 };
 use crate::http::buffered_body::BufferedBody;
+use crate::http::condition::Condition;
 use crate::http::principal::Principal;
 use crate::http::protocol::{
     Columns, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, Query, Row, SortKey, bad, object,
@@ -54,6 +55,7 @@ pub(super) fn routes(routes: &mut Routes) {
         .returns::<Exchange>();
     routes
         .put(path, "Declare an exchange", put)
+        .conditional()
         .body::<PutExchange>();
     routes.delete(path, "Delete an exchange", remove).query(&[(
         "if-unused",
@@ -120,6 +122,7 @@ async fn put(
     state: Api,
     auth: AuthContext,
     Path((vhost, name)): ExchangePath,
+    condition: Condition,
     body: BufferedBody,
 ) -> EmptyAnswer {
     let scope = Scope::new(auth, "DeclareExchange", &vhost, &name);
@@ -143,7 +146,11 @@ async fn put(
         passive: false,
         args,
     };
-    let existed = sample(&state, vhost, &name).await?.is_some();
+    let exists = async || Ok(sample(&state, vhost, &name).await?.is_some());
+    let _guard = condition
+        .check(format!("the exchange {name:?}"), exists())
+        .await?;
+    let existed = exists().await?;
     scope.finish(
         state
             .client

@@ -76,6 +76,7 @@ async fn publish(
         Err(PublishFailure::Client(ClientError::Stopped)) => return Err(unconfirmed()),
         Err(PublishFailure::Client(error)) => return Err(error.into()),
     };
+    let duplicate = matches!(result, PublishResult::Duplicate(_));
     let routed = match result {
         PublishResult::Stored(_) | PublishResult::Duplicate(_) | PublishResult::Sent { .. } => true,
         PublishResult::Unroutable => false,
@@ -85,7 +86,7 @@ async fn publish(
         PublishResult::Refused(error) => return Err(publish_problem(error, &name, &reasons)),
     };
     scope.audit_success();
-    Ok(Json(Published { routed }))
+    Ok(Json(Published { routed, duplicate }))
 }
 
 fn read_message(exchange: String, body: Publish) -> Result<Message, Problem> {

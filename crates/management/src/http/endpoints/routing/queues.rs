@@ -11,6 +11,7 @@ use crate::http::auth::{
     scope::{Scope, declared},
 };
 use crate::http::buffered_body::BufferedBody;
+use crate::http::condition::Condition;
 use crate::http::protocol::{EmptyAnswer, bad, object};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
@@ -18,6 +19,7 @@ use crate::http::state::Api;
 pub(super) fn routes(routes: &mut Routes) {
     routes
         .put("/api/queues/{vhost}/{name}", "Declare a queue", put)
+        .conditional()
         .body::<PutQueue>();
 }
 
@@ -25,6 +27,7 @@ async fn put(
     state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
+    condition: Condition,
     body: BufferedBody,
 ) -> EmptyAnswer {
     let creator = auth.subject();
@@ -55,8 +58,18 @@ async fn put(
         creator,
         ..DeclareQueue::default()
     };
-    let inspect = admin_call::InspectQueue { vhost, name };
-    let existed = state.client.ask(inspect).await?.is_ok();
+    let exists = async || {
+        let name = name.clone();
+        Ok(state
+            .client
+            .ask(admin_call::InspectQueue { vhost, name })
+            .await?
+            .is_ok())
+    };
+    let _guard = condition
+        .check(format!("the queue {name:?}"), exists())
+        .await?;
+    let existed = exists().await?;
     scope.finish(state.client.ask(admin_call::DeclareQueue { spec }).await?)?;
     Ok(declared(existed))
 }
