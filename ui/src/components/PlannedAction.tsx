@@ -2,17 +2,15 @@
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { refresh } from "../api/polling";
-import { closeDialog, Dialog, DialogFooter, openDialog } from "./dialog";
+import { conclude, Dialog, DialogFooter, type Outcome, openDialog } from "./dialog";
 import { useSubmit, type Values } from "./form";
 import { Failure } from "./status";
-import { toast } from "./toast";
 
 export interface Plan {
   effects: ComponentChildren;
   danger?: boolean;
-  /** Returns a message that reports success. Absent if there is nothing to do. */
-  run?(values: Values): Promise<string>;
+  /** Absent if there is nothing to do. */
+  run?(values: Values): Promise<Outcome>;
 }
 
 interface Props {
@@ -48,15 +46,12 @@ function PlanDialog({ children: fields, ...props }: Props) {
   const abort = useRef(new AbortController());
   const [plan, setPlan] = useState<Plan>();
   const { busy, error, onSubmit } = useSubmit(async (values) => {
+    const run = plan?.run;
+    if (run) return conclude(props.label, () => run(values));
     abort.current = new AbortController();
     const { signal } = abort.current;
-    if (plan?.run) {
-      toast(await plan.run(values).finally(refresh));
-      if (!signal.aborted) closeDialog();
-    } else {
-      const next = await props.plan(values, signal);
-      if (!signal.aborted) setPlan(next);
-    }
+    const next = await props.plan(values, signal);
+    if (!signal.aborted) setPlan(next);
   });
   const discardPlan = () => {
     abort.current.abort();

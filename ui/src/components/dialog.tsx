@@ -2,9 +2,10 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
+import { messageOf } from "../api/client";
 import { refresh } from "../api/polling";
-import { route } from "../state/route";
-import { session } from "../state/session";
+import { navigate, route } from "../state/route";
+import { accountName } from "../state/session";
 import { createStore, useStore } from "../state/store";
 import { useSubmit, type Values } from "./form";
 import { Failure } from "./status";
@@ -13,9 +14,34 @@ import { toast } from "./toast";
 const current = createStore<VNode | null>(null);
 export const closeDialog = () => current.set(null);
 route.subscribe(closeDialog);
-session.subscribe(closeDialog);
+accountName.subscribe(closeDialog);
 
 export const openDialog = (dialog: VNode) => current.set(dialog);
+
+/** A notice that reports success, optionally with the page or the dialog to show next. */
+export type Outcome = string | { notice: string; page?: string[]; dialog?: VNode };
+
+/**
+ * Runs the open dialog's action. If that dialog has closed meanwhile, the user is doing something
+ * else, so only a notice appears.
+ */
+export async function conclude(label: string, action: () => Promise<Outcome>) {
+  const origin = current.value;
+  try {
+    const outcome = await action();
+    const { notice, page, dialog } = typeof outcome === "string" ? { notice: outcome } : outcome;
+    if (current.value !== origin) return toast(notice);
+    if (dialog) return openDialog(dialog);
+    closeDialog();
+    if (page) navigate(...page);
+    toast(notice);
+  } catch (error) {
+    if (current.value === origin) throw error;
+    toast(`“${label}” failed. ${messageOf(error)}`);
+  } finally {
+    refresh();
+  }
+}
 
 export function DialogHost() {
   return useStore(current);
@@ -55,22 +81,14 @@ interface FormProps {
   /** The label of the button that closes the dialog. */
   close?: string;
   danger?: boolean;
-  /** Returns a message that reports success, or the dialog to show next. */
-  run(values: Values): Promise<string | VNode>;
+  run(values: Values): Promise<Outcome>;
   children: ComponentChildren;
 }
 
-function FormDialog(props: FormProps) {
-  const { busy, error, onSubmit } = useSubmit(async (values) => {
-    const outcome = await props.run(values);
-    if (typeof outcome === "string") {
-      closeDialog();
-      toast(outcome);
-    } else {
-      openDialog(outcome);
-    }
-    refresh();
-  });
+function FormDialog(props: FormProps & { label: string }) {
+  const { busy, error, onSubmit } = useSubmit((values) =>
+    conclude(props.label, () => props.run(values)),
+  );
   return (
     <Dialog title={props.title}>
       <form class="stack" onSubmit={onSubmit}>

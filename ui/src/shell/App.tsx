@@ -15,13 +15,13 @@ import { CurrentPage } from "./sections";
 
 export function App() {
   const account = useStore(session);
-  const first = useApi("/api/tanda/session", {}, { everyMs: 0 });
+  // Another tab can log in, and an administrator can change the account's tags.
+  const latest = useApi("/api/tanda/session", {});
   useEffect(() => {
-    // `refresh` repeats the request, so the navigation follows a change of the account's tags.
-    const reported = first.data?.account;
+    const reported = latest.data?.account;
     if (JSON.stringify(reported) !== JSON.stringify(session.value)) session.set(reported);
-  }, [first.data]);
-  if (account === undefined) return <Loaded from={first}>{() => null}</Loaded>;
+  }, [latest.data]);
+  if (account === undefined) return <Loaded from={latest}>{() => null}</Loaded>;
   return account ? <Shell account={account} /> : <Login />;
 }
 
@@ -44,7 +44,7 @@ function Shell({ account }: { account: Account }) {
       <main ref={main} tabIndex={-1}>
         <Banners />
         <PartialNotice />
-        <CurrentPage key={page + vhost} account={account} segments={segments} />
+        <CurrentPage key={[page, vhost, account.name].join()} account={account} segments={segments} />
       </main>
       <DialogHost />
       <ToastHost />

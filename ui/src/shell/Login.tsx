@@ -5,7 +5,7 @@ import { Input } from "../components/fields";
 import { useSubmit } from "../components/form";
 import { Failure, Notice } from "../components/status";
 import { Prose } from "../components/values";
-import { logIn } from "../state/session";
+import { endedSession, logIn } from "../state/session";
 import { beginSignOn, signOnFailure } from "../state/signOn";
 import { useStore } from "../state/store";
 
@@ -13,6 +13,7 @@ export function Login() {
   const [usesKey, setUsesKey] = useState(false);
   const { data, partial } = useApi("/api/tanda/session", {}, { everyMs: 0 });
   const signOnUrl = data?.login_url;
+  const ended = useStore(endedSession);
   const failure = useStore(signOnFailure);
   const { busy, error, onSubmit } = useSubmit(async (values) => {
     signOnFailure.set(undefined);
@@ -36,6 +37,14 @@ export function Login() {
           <h1>Log in to Tanda</h1>
           <p class="muted">{location.host}</p>
         </div>
+        {ended && (
+          <Notice tone="info" title={`The session of ${ended} has ended.`}>
+            <p>
+              A session ends after 12 hours, at a logout in another tab, when the broker restarts,
+              and when its password, API key or token is no longer valid.
+            </p>
+          </Notice>
+        )}
         {partial && (
           <Notice tone="warning" title="A login is valid on one node only.">
             <p>

@@ -143,7 +143,7 @@ function Create() {
       vhost: values.text("vhost") || undefined,
     };
     const { key } = await send("post", "/api/tanda/keys", {}, { body });
-    return (
+    const dialog = (
       <Dialog title="Copy the key now">
         <div class="stack">
           <p>The broker does not store the key, so it cannot show it again.</p>
@@ -157,6 +157,8 @@ function Create() {
         </div>
       </Dialog>
     );
+    const notice = `The key ${body.name} was created, but its secret was not shown, so revoke it.`;
+    return { dialog, notice };
   };
   return (
     <Action label="Create key" submit="Create" title="Create an API key" run={run} primary>
