@@ -2,16 +2,26 @@
 
 const whole = new Intl.NumberFormat("en");
 const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
-const dateTime = new Intl.DateTimeFormat(undefined, {
-  dateStyle: "medium",
-  timeStyle: "long",
-  hourCycle: "h23",
-});
+const DATE_TIME = { dateStyle: "medium", timeStyle: "long", hourCycle: "h23" } as const;
+const dateTime = new Intl.DateTimeFormat(undefined, DATE_TIME);
 
 export const count = (value: number) => whole.format(value);
 export const compact = (value: number) => short.format(value);
 /** In the browser's zone, which the text names. */
 export const time = (unixMs: number) => dateTime.format(unixMs);
+
+/** In an IANA zone, or in the browser's if there is none. */
+export function timeIn(timeZone: string | null, unixMs: number): string {
+  try {
+    return new Date(unixMs).toLocaleString(undefined, {
+      ...DATE_TIME,
+      timeZone: timeZone ?? undefined,
+    });
+  } catch {
+    // The broker's zone data can be newer than the browser's.
+    return time(unixMs);
+  }
+}
 
 export function plural(value: number, noun: string): string {
   return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;

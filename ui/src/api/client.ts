@@ -1,6 +1,7 @@
 // Requests to the HTTP API, typed by its OpenAPI document.
 
 import { createStore } from "../state/store";
+import { parseJson } from "./json";
 import type { components, paths } from "./schema";
 
 export type Schemas = components["schemas"];
@@ -94,7 +95,7 @@ async function exchange(
 
 /** Undefined for a body that is empty, or is a proxy's error page. */
 function parse(text: string) {
-  return /^\s*[[{]/.test(text) ? JSON.parse(text) : undefined;
+  return /^\s*[[{]/.test(text) ? parseJson(text) : undefined;
 }
 
 function describe(response: Response, body?: Schemas["ErrorResponse"] | Schemas["RabbitError"]) {

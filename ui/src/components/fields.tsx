@@ -12,6 +12,7 @@ interface FieldProps {
   initial?: string | number;
   required?: boolean;
   placeholder?: string;
+  onValue?(value: string): void;
 }
 
 interface Control {
@@ -23,9 +24,9 @@ interface Control {
 
 function Field(props: FieldProps & { control(attributes: Control): ComponentChildren }) {
   const id = useId();
-  const { name, label, hint, required } = props;
+  const { name, label, hint, required, onValue } = props;
   return (
-    <div class="field">
+    <div class="field" onInput={(event) => onValue?.((event.target as HTMLInputElement).value)}>
       <label for={id}>{label}</label>
       {props.control({ id, name, required, "aria-describedby": hint && `${id}-hint` })}
       {hint && <small id={`${id}-hint`}>{hint}</small>}

@@ -8,7 +8,7 @@ import { ThrottleLink } from "../components/links";
 import { Empty } from "../components/status";
 import { Table } from "../components/Table";
 import { account } from "../state/session";
-import { parse } from "./queue/settingValues";
+import { readLimit } from "./queue/throttleValues";
 import { keyText, limitText } from "./Throttles";
 
 type Override = Schemas["ThrottleOverride"];
@@ -54,11 +54,7 @@ function Remove({ of }: { of: Override }) {
 export function SetOverride({ throttle }: { throttle: Schemas["ThrottleState"]["throttle"] }) {
   const { vhost, name, key, counts } = throttle;
   const run = async (values: Values) => {
-    const read = (name: string, type: string) => Number(parse({ name, type }, values.text(name)));
-    const limit = {
-      max_deliveries: read("limit", "integer"),
-      window_ms: read("window", "duration"),
-    };
+    const limit = readLimit(values, "limit", "window");
     const bucket = key.map((_, index) => values.text(`part-${index}`));
     const saved = await save({ vhost, throttle: name, bucket, limits: [limit] });
     const others = saved.consumer_limits.map(limitText).join(" and ");

@@ -124,13 +124,15 @@ function Unavailable({ queue }: { queue: Exclude<ListedQueue, QueueInfo> }) {
 }
 
 function Traits({ queue, report }: { queue: QueueInfo; report?: Schemas["Settings"] }) {
+  // RabbitMQ's API lists a fila queue as classic, so only the report can tell the two apart.
+  const type = report?.settings["queue-type"]?.value ?? (queue.type !== "classic" && queue.type);
   return (
     <div class="badges">
       <span class="verdict">
         <QueueState queue={queue} isBrief />
       </span>
       <Badge>virtual host {queue.vhost}</Badge>
-      <Badge>{String(report?.settings["queue-type"]?.value ?? queue.type)}</Badge>
+      {type && <Badge>{String(type)}</Badge>}
       {report?.parent && (
         <Badge>
           dead letters of <QueueLink vhost={queue.vhost} name={report.parent} />

@@ -1,12 +1,12 @@
 import { Input, Select, TextArea } from "../../components/fields";
 import { byGroup, type Spec, shownName, toText } from "./settingValues";
+import { ThrottleFields } from "./ThrottleFields";
 
 const EXAMPLES: Record<string, string> = {
   duration: "500ms, 30s or 2h",
   bytes: "64MiB",
   limit: "5, or -1 for no limit",
-  key: "header:account,fairness-key",
-  throttles: '[{"name": "api", "max_deliveries": 10, "window_ms": 1000}]',
+  key: "fairness-key for the tenant, header:account, or both with a comma between",
 };
 
 /** The fields of many settings. A group starts open if one of its settings has a value. */
@@ -58,8 +58,9 @@ export function SettingField({
       return <Select {...props} options={options(["true", "false"])} />;
     case "choice":
       return <Select {...props} options={options(spec.choices)} />;
-    case "script":
     case "throttles":
+      return <ThrottleFields hint={props.hint} stored={value} />;
+    case "script":
       return <TextArea {...props} rows={6} />;
     default:
       return <Input {...props} />;

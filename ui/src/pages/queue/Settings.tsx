@@ -35,7 +35,14 @@ export function Settings({
       <Card title="Arguments and policies">
         <Facts
           rows={[
-            ["Declared arguments", <Pairs key="arguments" of={queue.arguments} />],
+            report
+              ? [
+                  "Arguments",
+                  report.data && table.length > 0 && (
+                    <Pairs of={argumentsOf(queue, table, report.data)} />
+                  ),
+                ]
+              : ["Arguments at creation", <Pairs key="arguments" of={queue.arguments} />],
             ["Policy", queue.policy && <PolicyLink vhost={queue.vhost} name={queue.policy} />],
             [
               "Operator policy",
@@ -63,6 +70,27 @@ export function Settings({
         </Loaded>
       )}
     </div>
+  );
+}
+
+/** The API's `arguments` keep the values of the first declaration. */
+function argumentsOf(queue: QueueInfo, table: Spec[], report: Report) {
+  const own = ownValues(report);
+  const entries = Object.entries(queue.arguments ?? {}).map(([argument, declared]) => {
+    const spec = table.find((it) => it.argument === argument);
+    return [argument, spec ? own[spec.name] : declared];
+  });
+  return Object.fromEntries(entries.filter(([, value]) => value != null));
+}
+
+/** The values that the queue itself has, even where a policy overrides them. */
+function ownValues({ settings }: Report): Record<string, unknown> {
+  const entries = Object.entries(settings);
+  return Object.fromEntries(
+    entries.map(([name, it]) => [
+      name,
+      it.queue_value ?? (it.source === "queue" ? it.value : null),
+    ]),
   );
 }
 
@@ -119,7 +147,9 @@ function Value({ spec, report }: { spec: Spec; report: Report }) {
       {pending && <Badge tone="warning">pending</Badge>}
       {needs && <Badge tone="warning">no effect</Badge>}
       {needs && <div class="muted">without {needs}</div>}
-      {meaning && meaning !== value && <div class="muted">means {meaning}</div>}
+      {meaning && meaning !== value && spec.type !== "throttles" && (
+        <div class="muted">means {meaning}</div>
+      )}
       {own != null && <div class="muted">the queue has {summarize(spec, own)}</div>}
     </>
   );
@@ -149,12 +179,8 @@ function Source({ spec, report }: { spec: Spec; report: Report }) {
 
 /** Edits a group together, because some of its settings are valid only in pairs. */
 function Edit({ title, specs, report }: GroupProps) {
-  const own: Record<string, unknown> = {};
-  const fallbacks: Record<string, unknown> = {};
-  for (const [name, it] of Object.entries(report.settings)) {
-    own[name] = it.source === "queue" ? it.value : it.queue_value;
-    if (own[name] == null) fallbacks[name] = it.value;
-  }
+  const own = ownValues(report);
+  const fallback = (name: string) => (own[name] == null ? report.settings[name]?.value : undefined);
   const plan = async (values: Values): Promise<Plan> => {
     const body = readChanges(specs, values, own);
     const changed = specs.filter((it) => it.name in body);
@@ -178,7 +204,7 @@ function Edit({ title, specs, report }: GroupProps) {
     <PlannedAction label="Edit" submit="Save" title={`${title} of ${report.name}`} plan={plan}>
       <p>An empty field takes the policy's value or the default.</p>
       {specs.map((it) => (
-        <SettingField key={it.name} spec={it} value={own[it.name]} fallback={fallbacks[it.name]} />
+        <SettingField key={it.name} spec={it} value={own[it.name]} fallback={fallback(it.name)} />
       ))}
     </PlannedAction>
   );

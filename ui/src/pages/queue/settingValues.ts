@@ -1,17 +1,18 @@
 // The values of queue settings as text.
 
-import { messageOf, type Schemas } from "../../api/client";
+import type { Schemas } from "../../api/client";
 import type { Values } from "../../components/form";
+import { BYTES, COUNT, DURATION, type Units, withUnit } from "../../components/units";
 import * as format from "../../format";
+import { readThrottles, throttlesText } from "./throttleValues";
 
 export type Spec = Schemas["SettingSpec"];
 
-/** The units of each numeric type, largest first. */
-const UNITS: Record<string, Record<string, number>> = {
-  duration: { d: 86_400_000, h: 3_600_000, min: 60_000, m: 60_000, s: 1000, ms: 1 },
-  bytes: { GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10, B: 1 },
-  integer: {},
-  limit: {},
+const UNITS: Record<string, Units> = {
+  duration: DURATION,
+  bytes: BYTES,
+  integer: COUNT,
+  limit: COUNT,
 };
 
 /** The broker stores and reports `tenant-header` as `fairness-key`. */
@@ -22,13 +23,11 @@ export function byGroup(specs: Spec[]): [string, Spec[]][] {
   return groups.map((group) => [group, specs.filter((it) => it.group === group)]);
 }
 
-/** The exact value, in the form that a field accepts. Empty if there is none. */
-export function toText(spec: Pick<Spec, "type">, value: unknown): string {
+/** The exact value, as its field shows it. Empty if there is none. */
+export function toText(spec: Spec, value: unknown): string {
   if (value == null) return "";
-  if (typeof value === "number") {
-    const unit = Object.entries(UNITS[spec.type] ?? {}).find(([, size]) => value % size === 0);
-    return unit && value ? `${value / unit[1]} ${unit[0]}` : String(value);
-  }
+  if (typeof value === "number") return withUnit(value, UNITS[spec.type] ?? COUNT);
+  if (spec.type === "throttles") return throttlesText(value);
   // A text area changes line ends in the same way.
   if (spec.type === "script") return String(value).replace(/\r\n?/g, "\n");
   const text = format.plain(value);
@@ -37,35 +36,26 @@ export function toText(spec: Pick<Spec, "type">, value: unknown): string {
 
 /** The settings whose fields differ from `initial`. An emptied field is null. */
 export function readChanges(specs: Spec[], values: Values, initial: Record<string, unknown> = {}) {
-  const changed = specs.filter((it) => values.text(it.name) !== toText(it, initial[it.name]));
-  return Object.fromEntries(changed.map((it) => [it.name, parse(it, values.text(it.name))]));
+  const entries = specs.map((it) => [it.name, readChange(it, values, initial[it.name])] as const);
+  return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
 }
 
-/** Null for an empty text. */
-export function parse(spec: Pick<Spec, "name" | "type">, text: string): unknown {
+/** Undefined if the field has not changed. */
+function readChange(spec: Spec, values: Values, initial: unknown): unknown {
+  if (spec.type === "throttles") return readThrottles(values, initial);
+  const text = values.text(spec.name);
+  if (text === toText(spec, initial)) return undefined;
   if (text === "") return null;
+  if (spec.type === "script") return values.exact(spec.name);
   const units = UNITS[spec.type];
-  if (units) {
-    const [, digits, unit] = /^(-?\d+) ?([a-zA-Z]*)$/.exec(text.trim()) ?? [];
-    const value = Number(digits) * (unit ? Number(units[unit]) : 1);
-    if (Number.isSafeInteger(value)) return value;
-    const names = Object.keys(units).join(", ");
-    throw new Error(
-      `“${text}” is not a valid ${spec.name}: use a whole number${names && ` with one of the units ${names}`}.`,
-    );
-  }
-  try {
-    return isJson(spec, text) ? JSON.parse(text) : text;
-  } catch (error) {
-    throw new Error(`The field “${shownName(spec.name)}” is not valid JSON: ${messageOf(error)}`);
-  }
+  if (units) return values.integer(spec.name, { units });
+  return isJson(spec, text) ? values.json(spec.name) : text;
 }
 
 /** Quotes allow any name, such as the default exchange's empty one. */
-function isJson({ type }: Pick<Spec, "type">, text: string): boolean {
+function isJson({ type }: Spec, text: string): boolean {
   return (
     type === "flag" ||
-    type === "throttles" ||
     (type === "key" && text.startsWith("[")) ||
     (type === "queue" && /^(true|false)$/.test(text)) ||
     (type !== "script" && text.startsWith('"'))

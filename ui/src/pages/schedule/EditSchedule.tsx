@@ -1,13 +1,14 @@
 // The form that creates or changes a schedule.
 
-import { ApiError, type Schemas, send } from "../../api/client";
+import { type Schemas, send } from "../../api/client";
 import { Action, Dialog, DialogFooter } from "../../components/dialog";
-import { Checkbox, Input, TextArea } from "../../components/fields";
+import { Input } from "../../components/fields";
 import type { Values } from "../../components/form";
 import { Notice } from "../../components/status";
+import { DURATION, withUnit } from "../../components/units";
 import * as format from "../../format";
+import { JobFields, readJob } from "../JobFields";
 import type { QueueId } from "../queue/Queue";
-import { parse, toText } from "../queue/settingValues";
 
 type Schedule = Schemas["Schedule"];
 
@@ -18,19 +19,20 @@ export function EditSchedule({ queue, schedule }: { queue: QueueId; schedule?: S
   const run = async (values: Values) => {
     const params = { ...queue, schedule: schedule?.name ?? values.text("name") };
     const body = read(values, schedule);
-    if (!schedule) await checkAbsent(params);
-    const saved = await send("put", SCHEDULE, params, { body });
+    const only = schedule ? "present" : "absent";
+    const saved = await send("put", SCHEDULE, params, { body, only });
     const [next] = saved.next_times;
-    const state = next ? `runs ${format.relative(next)}` : "is paused";
-    if (!saved.warnings) return `The schedule was saved, and ${state}.`;
-    return (
-      <Dialog title={`The schedule was saved, and ${state}`}>
+    const state = next ? `runs on ${format.timeIn(saved.time_zone, next)}` : "is paused";
+    const title = `The schedule was saved, and ${state}`;
+    const dialog = saved.warnings && (
+      <Dialog title={title}>
         <div class="stack">
           <Warnings schedule={saved} />
           <DialogFooter close="Close" />
         </div>
       </Dialog>
     );
+    return { notice: `${title}.`, dialog };
   };
   return (
     <Action
@@ -60,20 +62,15 @@ function Warnings({ schedule }: { schedule?: Schedule }) {
   );
 }
 
-/** Saving would replace a schedule of the same name. */
-async function checkAbsent(params: QueueId & { schedule: string }): Promise<void> {
-  try {
-    await send("get", SCHEDULE, params);
-  } catch (error) {
-    if (error instanceof ApiError && error.status === 404) return;
-    throw error;
-  }
-  throw new Error(`The schedule ${params.schedule} exists already. Edit it, or use another name.`);
-}
-
-function Duration(props: { name: string; label: string; ms?: number | null; placeholder: string }) {
+function Duration(props: {
+  name: string;
+  label: string;
+  ms?: number | null;
+  placeholder: string;
+  hint?: string;
+}) {
   const { ms, ...rest } = props;
-  return <Input {...rest} initial={toText({ type: "duration" }, ms)} />;
+  return <Input {...rest} initial={withUnit(ms, DURATION)} />;
 }
 
 function Times({ schedule: it }: { schedule?: Schedule }) {
@@ -89,7 +86,13 @@ function Times({ schedule: it }: { schedule?: Schedule }) {
         <Input name="zone" label="Time zone" initial={it?.time_zone ?? ""} placeholder="UTC" />
       </div>
       <div class="fields">
-        <Duration name="interval" label="Or an interval" ms={it?.every_ms} placeholder="15min" />
+        <Duration
+          name="interval"
+          label="Interval"
+          ms={it?.every_ms}
+          placeholder="15min"
+          hint="Instead of a pattern."
+        />
         <Duration name="spread" label="Spread" ms={it?.spread_ms || null} placeholder="none" />
         <Duration name="catch-up" label="Catch-up" ms={it?.catch_up_ms} placeholder="24h" />
       </div>
@@ -99,24 +102,10 @@ function Times({ schedule: it }: { schedule?: Schedule }) {
 
 function Message({ schedule }: { schedule?: Schedule }) {
   const it = schedule?.message;
-  const headers = Object.keys(it?.headers ?? {}).length ? JSON.stringify(it?.headers) : "";
   return (
     <>
-      <TextArea name="payload" label="Payload" initial={it?.payload} />
-      <Checkbox
-        name="base64"
-        label="The payload is in base64"
-        initial={it?.payload_encoding === "base64"}
-      />
-      <TextArea
-        name="headers"
-        label="Headers"
-        initial={headers}
-        placeholder='{"task": "report"}'
-        rows={1}
-      />
+      <JobFields stored={it} />
       <div class="fields">
-        <Input name="key" label="Tenant" initial={it?.fairness_key} />
         <Input name="type" label="Content type" initial={it?.content_type ?? ""} />
         <Input name="id" label="Header with a new UUID" initial={schedule?.id_header ?? ""} />
       </div>
@@ -136,12 +125,15 @@ function Message({ schedule }: { schedule?: Schedule }) {
 }
 
 function read(values: Values, old?: Schedule) {
-  const text = (name: string) => values.text(name).trim() || undefined;
-  const ms = (name: string) =>
-    (parse({ name, type: "duration" }, values.text(name)) as number | null) ?? undefined;
-  // A text area changes line ends, which must not change a payload that was left as it is.
-  const [typed, stored] = [values.exact("payload"), old?.message.payload];
-  const lines = (it?: string) => it?.replace(/\r\n?/g, "\n");
+  const text = (name: string) => values.text(name) || undefined;
+  const ms = (name: string) => values.integer(name, { units: DURATION, min: 0 });
+  if (Boolean(text("cron")) === Boolean(text("interval"))) {
+    throw new Error("Fill in either “Cron pattern” or “Interval”, and leave the other empty.");
+  }
+  if (text("interval") && text("zone")) {
+    throw values.error("zone", "applies only to a cron pattern. Leave it empty for an interval.");
+  }
+  const { tenant, ...job } = readJob(values, old?.message);
   return {
     cron: text("cron"),
     time_zone: text("zone"),
@@ -152,14 +144,12 @@ function read(values: Values, old?: Schedule) {
     // The form has shown the tenant and the job name that it changes.
     replace: old !== undefined,
     message: {
-      payload: lines(typed) === lines(stored) ? stored : typed,
-      payload_encoding: values.has("base64") ? "base64" : "string",
-      headers: values.object("headers"),
-      fairness_key: values.text("key"),
+      ...job,
+      fairness_key: tenant,
       content_type: text("type"),
       ttl_ms: ms("TTL"),
-      weight: values.number("weight"),
-      priority: values.number("priority"),
+      weight: values.integer("weight", { min: 1, max: 2 ** 32 - 1 }),
+      priority: values.integer("priority", { min: 0, max: 255 }),
     },
   };
 }

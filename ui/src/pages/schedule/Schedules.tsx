@@ -83,7 +83,7 @@ function NoSchedules({ total, hasMore }: { total: number; hasMore: boolean }) {
 }
 
 function columnsOf(queue: QueueId, mayChange: boolean): (Column<Schedule> | false)[] {
-  const time = (at?: number | null) => (at ? <Time at={at} /> : <span class="muted">–</span>);
+  const none = <span class="muted">–</span>;
   return [
     { label: "Name", cell: (it) => <Name schedule={it} /> },
     {
@@ -102,13 +102,28 @@ function columnsOf(queue: QueueId, mayChange: boolean): (Column<Schedule> | fals
       minor: true,
       cell: ({ message: { fairness_key: key } }) => key && <TenantLink queue={queue} name={key} />,
     },
-    { label: "Last", minor: true, cell: (it) => time(it.last_time) },
-    { label: "Next", cell: (it) => time(it.next_times[0]) },
+    {
+      label: "Last",
+      minor: true,
+      cell: (it) => (it.last_time ? <Time at={it.last_time} /> : none),
+    },
+    {
+      label: "Next runs",
+      cell: (it) => (it.next_times.length > 0 ? <NextRuns schedule={it} /> : none),
+    },
     mayChange && { label: "", cell: (it) => <Actions queue={queue} schedule={it} /> },
   ];
 }
 
-function Name({ schedule: { name, paused, missed, warnings } }: { schedule: Schedule }) {
+function NextRuns({ schedule }: { schedule: Schedule }) {
+  return schedule.next_times.map((at, index) => (
+    <p key={at} class={index > 0 ? "muted small" : undefined} title={format.relative(at)}>
+      {format.timeIn(schedule.time_zone, at)}
+    </p>
+  ));
+}
+
+function Name({ schedule: { name, paused, missed, warnings, time_zone } }: { schedule: Schedule }) {
   return (
     <>
       <span class="name">{name}</span> {paused && <Badge tone="info">paused</Badge>}
@@ -116,7 +131,7 @@ function Name({ schedule: { name, paused, missed, warnings } }: { schedule: Sche
         <>
           <Badge tone="warning">missed</Badge>
           <div class="muted small">
-            {format.time(missed.time)}: {missed.error}
+            {format.timeIn(time_zone, missed.time)}: {missed.error}
           </div>
         </>
       )}
