@@ -329,7 +329,7 @@ test("a queue is created with settings, and an edit sends only the changes", asy
   await dialog.getByLabel("overflow", { exact: true }).selectOption("reject-publish");
   await dialog.getByLabel("Type", { exact: true }).selectOption("fila");
   await ui.button("Create").click();
-  await page.getByRole("alert").getByText("not a valid message-ttl").waitFor();
+  await page.getByRole("alert").getByText("“message-ttl” cannot be “soon”").waitFor();
   await ui.fill({ "message-ttl": "2h" });
   await ui.button("Create").click();
   await ui.link("Settings").click();
