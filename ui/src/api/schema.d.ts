@@ -51,7 +51,10 @@ export interface paths {
         post: {
             parameters: {
                 query?: never;
-                header?: never;
+                header?: {
+                    "If-Match"?: string;
+                    "If-None-Match"?: string;
+                };
                 path: {
                     destination: string;
                     source: string;
@@ -218,7 +221,10 @@ export interface paths {
         post: {
             parameters: {
                 query?: never;
-                header?: never;
+                header?: {
+                    "If-Match"?: string;
+                    "If-None-Match"?: string;
+                };
                 path: {
                     queue: string;
                     source: string;
@@ -622,6 +628,12 @@ export interface paths {
                         exchanges?: {
                             arguments?: unknown;
                             auto_delete?: boolean;
+                            dependents?: {
+                                exchanges?: string[];
+                                hidden?: number;
+                                policies?: string[];
+                                queues?: string[];
+                            } | null;
                             durable?: boolean;
                             internal?: boolean;
                             message_stats?: {
@@ -1057,6 +1069,12 @@ export interface paths {
                         exchanges?: {
                             arguments?: unknown;
                             auto_delete?: boolean;
+                            dependents?: {
+                                exchanges?: string[];
+                                hidden?: number;
+                                policies?: string[];
+                                queues?: string[];
+                            } | null;
                             durable?: boolean;
                             internal?: boolean;
                             message_stats?: {
@@ -1544,7 +1562,9 @@ export interface paths {
         };
         get: {
             parameters: {
-                query?: never;
+                query?: {
+                    dependents?: string;
+                };
                 header?: never;
                 path: {
                     name: string;
@@ -1575,7 +1595,10 @@ export interface paths {
         put: {
             parameters: {
                 query?: never;
-                header?: never;
+                header?: {
+                    "If-Match"?: string;
+                    "If-None-Match"?: string;
+                };
                 path: {
                     name: string;
                     vhost: string;
@@ -1752,82 +1775,6 @@ export interface paths {
             };
         };
         delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
-    "/api/key-limits/{key}/{name}": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        get?: never;
-        put: {
-            parameters: {
-                query?: never;
-                header?: never;
-                path: {
-                    key: string;
-                    name: string;
-                };
-                cookie?: never;
-            };
-            requestBody?: {
-                content: {
-                    "application/json": {
-                        value?: number;
-                    };
-                };
-            };
-            responses: {
-                "2XX": {
-                    headers: {
-                        [name: string]: unknown;
-                    };
-                    content?: never;
-                };
-                default: {
-                    headers: {
-                        [name: string]: unknown;
-                    };
-                    content: {
-                        "application/json": components["schemas"]["RabbitError"];
-                    };
-                };
-            };
-        };
-        post?: never;
-        delete: {
-            parameters: {
-                query?: never;
-                header?: never;
-                path: {
-                    key: string;
-                    name: string;
-                };
-                cookie?: never;
-            };
-            requestBody?: never;
-            responses: {
-                "2XX": {
-                    headers: {
-                        [name: string]: unknown;
-                    };
-                    content?: never;
-                };
-                default: {
-                    headers: {
-                        [name: string]: unknown;
-                    };
-                    content: {
-                        "application/json": components["schemas"]["RabbitError"];
-                    };
-                };
-            };
-        };
         options?: never;
         head?: never;
         patch?: never;
@@ -2010,7 +1957,10 @@ export interface paths {
         put: {
             parameters: {
                 query?: never;
-                header?: never;
+                header?: {
+                    "If-Match"?: string;
+                    "If-None-Match"?: string;
+                };
                 path: {
                     name: string;
                     vhost: string;
@@ -2166,7 +2116,10 @@ export interface paths {
         put: {
             parameters: {
                 query?: never;
-                header?: never;
+                header?: {
+                    "If-Match"?: string;
+                    "If-None-Match"?: string;
+                };
                 path: {
                     user: string;
                     vhost: string;
@@ -2359,7 +2312,10 @@ export interface paths {
         put: {
             parameters: {
                 query?: never;
-                header?: never;
+                header?: {
+                    "If-Match"?: string;
+                    "If-None-Match"?: string;
+                };
                 path: {
                     name: string;
                     vhost: string;
@@ -2593,7 +2549,10 @@ export interface paths {
         put: {
             parameters: {
                 query?: never;
-                header?: never;
+                header?: {
+                    "If-Match"?: string;
+                    "If-None-Match"?: string;
+                };
                 path: {
                     name: string;
                     vhost: string;
@@ -2633,7 +2592,9 @@ export interface paths {
         delete: {
             parameters: {
                 query?: {
+                    "if-dead-letters-at-most"?: string;
                     "if-empty"?: string;
+                    "if-jobs-at-most"?: string;
                     "if-unused"?: string;
                 };
                 header?: never;
@@ -2732,6 +2693,7 @@ export interface paths {
         delete: {
             parameters: {
                 query?: {
+                    before?: string;
                     forget_key?: string;
                 };
                 header?: never;
@@ -2747,7 +2709,9 @@ export interface paths {
                     headers: {
                         [name: string]: unknown;
                     };
-                    content?: never;
+                    content: {
+                        "application/json": components["schemas"]["Purged"];
+                    };
                 };
                 default: {
                     headers: {
@@ -3275,6 +3239,12 @@ export interface paths {
                         exchanges?: {
                             arguments?: unknown;
                             auto_delete?: boolean;
+                            dependents?: {
+                                exchanges?: string[];
+                                hidden?: number;
+                                policies?: string[];
+                                queues?: string[];
+                            } | null;
                             durable?: boolean;
                             internal?: boolean;
                             message_stats?: {
@@ -3682,6 +3652,12 @@ export interface paths {
                         exchanges?: {
                             arguments?: unknown;
                             auto_delete?: boolean;
+                            dependents?: {
+                                exchanges?: string[];
+                                hidden?: number;
+                                policies?: string[];
+                                queues?: string[];
+                            } | null;
                             durable?: boolean;
                             internal?: boolean;
                             message_stats?: {
@@ -4501,7 +4477,44 @@ export interface paths {
         delete?: never;
         options?: never;
         head?: never;
-        patch?: never;
+        patch: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    kind: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: {
+                content: {
+                    "application/json": {
+                        limits?: {
+                            [key: string]: number | null;
+                        };
+                    };
+                };
+            };
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Quota"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
         trace?: never;
     };
     "/api/tanda/running": {
@@ -4698,6 +4711,8 @@ export interface paths {
         get: {
             parameters: {
                 query?: {
+                    counts?: string;
+                    key?: string;
                     vhost?: string;
                 };
                 header?: never;
@@ -5932,6 +5947,7 @@ export interface paths {
             requestBody?: {
                 content: {
                     "application/json": {
+                        before?: string | null;
                         count?: number | null;
                         dry_run?: boolean;
                         filter?: {
@@ -6105,6 +6121,7 @@ export interface paths {
             requestBody?: {
                 content: {
                     "application/json": {
+                        before?: string | null;
                         count?: number | null;
                         dry_run?: boolean;
                         filter?: {
@@ -6318,7 +6335,10 @@ export interface paths {
         put: {
             parameters: {
                 query?: never;
-                header?: never;
+                header?: {
+                    "If-Match"?: string;
+                    "If-None-Match"?: string;
+                };
                 path: {
                     name: string;
                     schedule: string;
@@ -7136,6 +7156,82 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/tanda/vhosts/{vhost}/tenants/{key}/pause": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    key: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: {
+                content: {
+                    "application/json": {
+                        duration_ms?: number | null;
+                    };
+                };
+            };
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content?: never;
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        post?: never;
+        delete: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    key: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content?: never;
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/users": {
         parameters: {
             query?: never;
@@ -7225,7 +7321,10 @@ export interface paths {
         put: {
             parameters: {
                 query?: never;
-                header?: never;
+                header?: {
+                    "If-Match"?: string;
+                    "If-None-Match"?: string;
+                };
                 path: {
                     name: string;
                 };
@@ -7425,7 +7524,10 @@ export interface paths {
         put: {
             parameters: {
                 query?: never;
-                header?: never;
+                header?: {
+                    "If-Match"?: string;
+                    "If-None-Match"?: string;
+                };
                 path: {
                     name: string;
                 };
@@ -7460,7 +7562,9 @@ export interface paths {
         post?: never;
         delete: {
             parameters: {
-                query?: never;
+                query?: {
+                    "if-jobs-at-most"?: string;
+                };
                 header?: never;
                 path: {
                     name: string;
@@ -7569,6 +7673,11 @@ export interface components {
         };
         AccountKind: ("anonymous" | "user" | "key") | string;
         ActivityStatus: ("up" | "single_active" | "waiting") | string;
+        AffectedExchange: {
+            name: string;
+            policy_after: string | null;
+            policy_before: string | null;
+        };
         AffectedQueue: {
             messages: number;
             name: string;
@@ -7921,6 +8030,12 @@ export interface components {
             exact: boolean;
             in_flight: number;
         };
+        Dependents: {
+            exchanges: string[];
+            hidden: number;
+            policies: string[];
+            queues: string[];
+        };
         Destination: {
             count: number;
             queue: string;
@@ -7937,6 +8052,7 @@ export interface components {
             name: string;
             parent: string | null;
             schedules?: number | null;
+            tail?: string | null;
             vhost: string;
         };
         DownQueue: {
@@ -8001,7 +8117,7 @@ export interface components {
             before: string | null;
             name: string;
         };
-        EventKind: ("settings" | "policy" | "definitions" | "pause" | "resume" | "limit" | "purge" | "redrive" | "removal" | "alarm_start" | "alarm_end" | "leader" | "finding_start" | "finding_end" | "deletion" | "override" | "schedule_pause" | "schedule_resume") | string;
+        EventKind: ("settings" | "policy" | "definitions" | "pause" | "resume" | "limit" | "purge" | "redrive" | "removal" | "alarm_start" | "alarm_end" | "leader" | "finding_start" | "finding_end" | "deletion" | "override" | "schedule_pause" | "schedule_resume" | "cancellation" | "release") | string;
         Events: {
             events: components["schemas"]["Event"][];
             missing_nodes?: components["schemas"]["MissingNode"][];
@@ -8011,6 +8127,7 @@ export interface components {
         Exchange: {
             arguments: unknown;
             auto_delete: boolean;
+            dependents?: components["schemas"]["Dependents"] | null;
             durable: boolean;
             internal: boolean;
             message_stats?: components["schemas"]["MessageStats"] | null;
@@ -8180,6 +8297,7 @@ export interface components {
             skipped_reasons: components["schemas"]["Skipped"][];
             started_at_ms: number;
             state: components["schemas"]["State2"];
+            tail?: string | null;
             total: number;
             warnings: string[];
         };
@@ -8312,6 +8430,7 @@ export interface components {
             oldest_wait_ms: number;
             partial_backlog: boolean;
             partial_counts: boolean;
+            paused: boolean | null;
             wait: components["schemas"]["RecentPercentiles"];
             waiting: number;
         };
@@ -8461,6 +8580,7 @@ export interface components {
             had_left?: boolean;
             history: components["schemas"]["MessageHistory"];
             id: string;
+            idempotency_key?: string | null;
             message: components["schemas"]["Message"] | null;
             outcome?: components["schemas"]["MessageOutcome"] | null;
             queue: string;
@@ -8816,6 +8936,8 @@ export interface components {
             vhost?: string | null;
         };
         PolicyDryRun: {
+            exchange_count: number;
+            exchanges: components["schemas"]["AffectedExchange"][];
             hidden_queues: number;
             losses: components["schemas"]["Loss"][];
             queue_count: number;
@@ -8828,7 +8950,11 @@ export interface components {
             without_effect: string[];
         };
         Published: {
+            duplicate?: boolean;
             routed: boolean;
+        };
+        Purged: {
+            purged: number;
         };
         Queue: {
             arguments: unknown;
@@ -8899,6 +9025,7 @@ export interface components {
             pending_policy_keys: string[];
             policy: string | null;
             state: string;
+            tail?: string | null;
             type: string;
             vhost: string;
         };
@@ -9012,6 +9139,7 @@ export interface components {
             skipped_reasons: components["schemas"]["Skipped"][];
             started_at_ms: number;
             state: components["schemas"]["State2"];
+            tail?: string | null;
             total: number;
         };
         RemovalList: {
