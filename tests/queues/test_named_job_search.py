@@ -34,7 +34,9 @@ def test_a_job_is_found_in_every_state(start_broker: Callable[..., Broker], dedu
     assert find("acme", "7") == [first, second]
     assert find("globex", "7") == find("acme", "8") == []
     path = "queues/jobs/messages/7?by=idempotency_key&fairness_key=acme"
-    assert broker.http("GET", path)[0] == 409
+    status, answer = broker.http("GET", path)
+    assert status == 409
+    assert '["invoice", "reminder"]' in answer["error"]["message"]
 
     with Clients(broker) as clients:
         clients.amqp.basic_ack(clients.get("jobs")[0].delivery_tag)
@@ -45,7 +47,23 @@ def test_a_job_is_found_in_every_state(start_broker: Callable[..., Broker], dedu
 
     third = send("report", "acme", "8")
     assert third in broker.tanda("tenant", "show", "acme", "--idempotency-key=8")
-    assert third in broker.tanda("message", "show", "jobs", "--tenant=acme", "--idempotency-key=8")
+    shown = broker.tanda("message", "show", "jobs", "--tenant=acme", "--idempotency-key=8")
+    assert third in shown
+    assert "6:report:4:acme:8" in shown
+
+
+def test_an_error_says_what_the_search_lacks(start_broker: Callable[..., Broker]) -> None:
+    broker = start_broker()
+    broker.tanda("queue", "create", "jobs", "--type-header=tanda-job", "--batch-header=batch")
+    address = f"--addr=127.0.0.1:{broker.ports['fila']}"
+    for tenant in ("acme", "globex"):
+        broker.tanda("send", "jobs", address, f"--tenant={tenant}", "--header=batch=june", "{}")
+    show = ["message", "show", "jobs", "--idempotency-key=7"]
+    assert "--tenant" in broker.tanda(*show, status=3)
+    assert "its whole key" in broker.tanda(*show, "--tenant=acme", status=3)
+    for command in (["show"], ["cancel", "--dry-run"]):
+        assert '["acme", "globex"]' in broker.tanda("batch", *command, "jobs", "june", status=3)
+    assert "has no batch" in broker.tanda("batch", "show", "jobs", "may", status=3)
 
 
 def test_every_node_of_a_cluster_finds_the_job(tmp_path: Path) -> None:

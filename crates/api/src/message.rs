@@ -118,6 +118,9 @@ pub struct MessageDetails {
     pub id: String,
     /// The requested queue, or its dead-letter queue if the message is there.
     pub queue: String,
+    /// The key that has selected the message, with the prefix of a named job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub idempotency_key: Option<String>,
     /// Null if the message has left the queue.
     pub message: Option<Message>,
     pub history: MessageHistory,

@@ -12,6 +12,9 @@ pub(crate) fn describe(details: &MessageDetails) -> Vec<String> {
         lines = messages::lines(message);
         lines.insert(1, format!("  {:<13} {queue}", "queue"));
     }
+    if let Some(key) = &details.idempotency_key {
+        lines.insert(1, format!("  {:<13} {key}", "key"));
+    }
     if let Some(it) = &details.outcome {
         lines.push(format!("{} at {}: {}", it.kind, utc(it.at_ms), it.summary));
     }

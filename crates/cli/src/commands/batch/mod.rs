@@ -3,7 +3,7 @@
 mod close;
 
 use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
-use serde_json::json;
+use serde_json::{Value, json};
 use tanda_api::job_batch::{FinalJob, JobBatch, JobBatchState};
 use tanda_text::{grouped, utc};
 
@@ -95,7 +95,7 @@ pub(crate) async fn run(command: BatchCommand, mut target: Target) -> Result<(),
 }
 
 async fn show(batches: &JobBatches<'_>, name: &str, is_json: bool) -> Result<(), Failure> {
-    let response = batches.show(name).await?;
+    let response = find(batches, name).await?;
     let batch: JobBatch = decode(&response)?;
     json_or_text(is_json, &response, |out| {
         out.field("batch", &batch.name)?;
@@ -114,9 +114,30 @@ async fn show(batches: &JobBatches<'_>, name: &str, is_json: bool) -> Result<(),
     })
 }
 
+/// Without `--tenant`, the error names the tenants that have such a batch.
+async fn find(batches: &JobBatches<'_>, name: &str) -> Result<Value, Failure> {
+    let response = batches.show(name).await;
+    if batches.fairness_key.is_some() || !matches!(response, Err(Failure::NotFound(_))) {
+        return response;
+    }
+    let mut tenants = Vec::new();
+    let pages = batches.list(None, |it, _| {
+        if it.name == name && tenants.len() < TENANTS_MAX {
+            tenants.push(it.fairness_key);
+        }
+    });
+    // A publisher may show a batch, but not list them.
+    if pages.await.is_err() || tenants.is_empty() {
+        return response;
+    }
+    Err(Failure::NotFound(format!(
+        "only tenants have a batch {name:?}, among them {tenants:?}; pass one with --tenant"
+    )))
+}
+
 async fn cancel(batches: &JobBatches<'_>, args: &CancelArgs, is_json: bool) -> Result<(), Failure> {
     let Subject { queue, name, .. } = &args.subject;
-    let batch: JobBatch = match batches.show(name).await {
+    let batch: JobBatch = match find(batches, name).await {
         Err(Failure::NotFound(_)) if args.block && !args.dry_run => JobBatch::default(),
         response => decode(&response?)?,
     };
@@ -184,6 +205,7 @@ async fn list(batches: &JobBatches<'_>, args: &ListArgs, is_json: bool) -> Resul
     listing.print(&args.selection, is_json)
 }
 
+const TENANTS_MAX: usize = 10;
 const COUNTS: [&str; 5] = ["TOTAL", "PENDING", "COMPLETED", "FAILED", "REMOVED"];
 
 const fn counts(it: &JobBatch) -> [u64; COUNTS.len()] {

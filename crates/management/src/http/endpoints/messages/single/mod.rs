@@ -236,19 +236,15 @@ impl<'a> MessageRequest<'a> {
     }
 
     fn not_found(&self, hint: &str) -> Problem {
-        let hint = match &self.options.identifier {
-            Identifier::IdempotencyKey(key) if !names_tenant(key.as_bytes()) => {
-                format!("{hint}; if the job has a tenant, pass that too (--tenant)")
+        let identifier = &self.options.identifier;
+        let mut hint = hint.to_owned();
+        if (identifier.idempotency_key()).is_some_and(|it| !names_tenant(it.as_bytes())) {
+            if matches!(identifier, Identifier::IdempotencyKey(_)) {
+                hint.push_str("; if the job has a tenant, pass that too (--tenant)");
             }
-            Identifier::IdempotencyKey(_)
-            | Identifier::Id(_)
-            | Identifier::Keys { .. }
-            | Identifier::Property(_) => hint.to_owned(),
-        };
-        let message = format!(
-            "the queue {:?} has no {}",
-            self.queue.name, self.options.identifier
-        );
+            hint.push_str("; a named job may need its whole key, such as 6:resize:4:acme:KEY");
+        }
+        let message = format!("the queue {:?} has no {identifier}", self.queue.name);
         Problem::new(StatusCode::NOT_FOUND, "message_not_found", message, hint)
     }
 
@@ -274,6 +270,7 @@ impl<'a> MessageRequest<'a> {
             .map(|it| self.event(it, &clients));
         let details = MessageDetails {
             id: report.id.to_string(),
+            idempotency_key: self.options.identifier.idempotency_key().map(str::to_owned),
             message: report
                 .message
                 .map(|it| peek::message(*it, &types, &self.options.encoding)),

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use tanda_model::{
     Content,
+    keys::hash::names_tenant,
     manage::{
         browse::{Filter, Peek},
         tenant::{KeyMatch, NamedJob},
@@ -42,7 +43,7 @@ impl NamedSearch<'_> {
     /// The caller must be permitted to read `waiting_in`, and must check the queues of the result.
     pub(super) async fn run(&self, waiting_in: &[&str]) -> Result<Vec<NamedJob>, Problem> {
         // SDKs poll with stored keys.
-        if is_stored(self.idempotency_key) {
+        if names_tenant(self.idempotency_key.as_bytes()) {
             return Ok(Vec::new());
         }
         let mut names = BTreeSet::new();
@@ -102,13 +103,4 @@ impl NamedSearch<'_> {
         }
         None
     }
-}
-
-/// Whether a key begins with a name and a tenant, each after its length.
-fn is_stored(key: &str) -> bool {
-    fn after_part(text: &str) -> Option<&str> {
-        let (length, rest) = text.split_once(':')?;
-        rest.get(length.parse::<usize>().ok()?..)?.strip_prefix(':')
-    }
-    after_part(key).and_then(after_part).is_some()
 }

@@ -42,19 +42,29 @@ pub(super) async fn show(
         tenant: &tenant,
         idempotency_key: &idempotency_key,
     };
-    let jobs = search.run(&[&queue.name]).await.ok()?;
+    // After a failed search, a 404 would deny a job that may exist.
+    let jobs = match search.run(&[&queue.name]).await {
+        Ok(jobs) => jobs,
+        Err(problem) => return Some(Err(problem)),
+    };
     if jobs.len() > 1 {
         let keys: Vec<_> = jobs.iter().map(|it| &it.stored_key).collect();
+        let names: Vec<_> = keys.iter().filter_map(|it| name_in(it)).collect();
         return Some(Err(Problem::new(
             StatusCode::CONFLICT,
             "message_ambiguous",
-            format!("jobs of several names have the idempotency key {idempotency_key:?}"),
+            format!("jobs of the types {names:?} have the idempotency key {idempotency_key:?}"),
             format!("pass one of the stored keys {keys:?}"),
         )));
     }
     options.identifier = search.identifier(jobs.first()?);
     let request = MessageRequest::new(state, auth, queue, options);
     Some(request.show().await)
+}
+
+fn name_in(stored_key: &str) -> Option<&str> {
+    let (length, rest) = stored_key.split_once(':')?;
+    rest.get(..length.parse().ok()?)
 }
 
 /// Programs poll for the 404 of a finished job, which must stay cheap in other queues.

@@ -124,6 +124,16 @@ impl Options {
 }
 
 impl Identifier {
+    pub(super) fn idempotency_key(&self) -> Option<&str> {
+        match self {
+            Self::IdempotencyKey(idempotency_key)
+            | Self::Keys {
+                idempotency_key, ..
+            } => Some(idempotency_key),
+            Self::Id(_) | Self::Property(_) => None,
+        }
+    }
+
     fn read(text: String, by: &str, fairness_key: Option<&str>) -> Result<Self, Problem> {
         if let Some(key) = fairness_key {
             let keys = Self::Keys {
