@@ -65,7 +65,7 @@ function Entries({ value }: { value: Schemas["StoredValue"] }) {
           label,
           cell: (it) => (
             <>
-              <p class="preview">{it.value}</p>
+              <p class="preview text">{it.value}</p>
               {it.bytes > VALUE_BYTES_MAX && <Badge>first {format.bytes(VALUE_BYTES_MAX)}</Badge>}
             </>
           ),

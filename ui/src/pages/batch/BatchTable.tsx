@@ -99,15 +99,16 @@ function Cancel({ queue, batch }: Props) {
   const run = async (values: Values) => {
     const path = "/api/tanda/vhosts/{vhost}/queues/{name}/batches/{batch}/cancel";
     const query = { fairness_key, ...(values.has("block") && { block: "true" }) };
-    await send("post", path, { ...queue, batch: name }, { query });
-    return "The batch was cancelled.";
+    const { changed } = await send("post", path, { ...queue, batch: name }, { query });
+    if (!changed) return "The batch had already been cancelled.";
+    return isUnfinished(batch) ? "The batch was cancelled." : "The final job was dropped.";
   };
   const title = `Cancel ${name}${fairness_key && ` of ${fairness_key}`}?`;
   return (
     <Action label="Cancel batch" close="Keep batch" title={title} run={run} danger>
       <p>
         {isUnfinished(batch)
-          ? `The broker removes ${format.plural(pending, "waiting or running job")}, and stores no final job.`
+          ? `The broker removes all waiting and running jobs of the batch, now ${format.count(pending)}, and stores no final job.`
           : "The batch has finished, so the broker only drops its waiting final job."}{" "}
         You cannot undo this.
       </p>

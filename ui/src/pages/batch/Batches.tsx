@@ -7,21 +7,19 @@ import { Empty, Loaded } from "../../components/status";
 import { type Filters, setFilters, useFilters } from "../../state/route";
 import type { QueueId } from "../queue/Queue";
 import { BatchTable } from "./BatchTable";
+import { NamedBatches } from "./NamedBatches";
 
 const PAGE = 25;
 const STATES = ["open", "closed", "finished", "failed", "cancelled"];
 
 export function Batches({ queue, mayCancel }: { queue: QueueId; mayCancel: boolean }) {
-  const { fairness_key = "", state = "", batch = "" } = useFilters();
+  const { state = "", ...typed } = useFilters();
+  const fairness_key = typed.fairness_key?.trim() ?? "";
+  const batch = typed.batch?.trim();
   const { cursor, reset, pager } = useCursor();
   const page = useApi("/api/tanda/vhosts/{vhost}/queues/{name}/batches", batch ? null : queue, {
     query: { cursor, fairness_key, state, limit: PAGE },
   });
-  const named = useApi(
-    "/api/tanda/vhosts/{vhost}/queues/{name}/batches/{batch}",
-    batch ? { ...queue, batch } : null,
-    { query: { fairness_key } },
-  );
   const filter = (changes: Filters) => {
     reset();
     setFilters(changes);
@@ -41,12 +39,12 @@ export function Batches({ queue, mayCancel }: { queue: QueueId; mayCancel: boole
       <div class="toolbar">
         <Search
           label="Tenant"
-          value={fairness_key}
+          value={typed.fairness_key ?? ""}
           onSearch={(text) => filter({ fairness_key: text })}
         />
         <Search
-          label="Name, with its tenant"
-          value={batch}
+          label="Name"
+          value={typed.batch ?? ""}
           onSearch={(text) => filter({ batch: text })}
         />
         <select
@@ -62,9 +60,7 @@ export function Batches({ queue, mayCancel }: { queue: QueueId; mayCancel: boole
         </select>
       </div>
       {batch ? (
-        <Loaded from={named}>
-          {(it) => <BatchTable queue={queue} batches={[it]} mayCancel={mayCancel} />}
-        </Loaded>
+        <NamedBatches queue={queue} name={batch} tenant={fairness_key} mayCancel={mayCancel} />
       ) : (
         <Loaded from={page}>
           {({ batches, next_cursor: next }) => (

@@ -6,6 +6,7 @@ import { Badge, Facts, Link, Pairs, TextBlock, type Tone } from "../../component
 import * as format from "../../format";
 import type { QueueId } from "../queue/Queue";
 import { stateWord } from "../states";
+import { keyIn, parseKey } from "./keys";
 
 type Message = Schemas["Message"];
 /** `queue` holds the message. */
@@ -64,16 +65,24 @@ export function Payload({ message }: { message: Message }) {
   return <TextBlock label={label} text={message.payload} />;
 }
 
-export function Details({ message, queue, error }: MessageProps & { error?: string | null }) {
+/** The key as the application has passed it, which is how a search takes it. */
+export function Key({ stored }: { stored?: string }) {
+  if (stored) return <code>{parseKey(stored).key}</code>;
+  return <span class="muted">none, or stored only as a hash</span>;
+}
+
+export function Details(props: MessageProps & { error?: string | null; storedKey?: string }) {
+  const { message, queue, error, storedKey } = props;
   const { dead_letter: dead, exchange, due_at_ms: due, fairness_key: tenant } = message;
   const { vhost } = queue;
   return (
     <Facts
       rows={[
         ["ID", <code key="id">{message.id}</code>],
+        ["Idempotency key", <Key key="key" stored={storedKey ?? keyIn(message)} />],
         ["Type", message.job_type],
         ["Dead-letter reason", dead?.reason],
-        ["Last error", error],
+        ["Last error", error && <span class="text">{error}</span>],
         ["Came from", dead?.queue && <QueueLink vhost={vhost} name={dead.queue} />],
         ["Enqueued", format.time(message.enqueued_at_ms)],
         [

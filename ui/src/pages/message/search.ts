@@ -1,6 +1,6 @@
 // Translates the filters of the message browser into requests.
 
-import { ApiError, type Schemas, send, urlOf } from "../../api/client";
+import { urlOf } from "../../api/client";
 import type { Filters } from "../../state/route";
 import type { QueueId } from "../queue/Queue";
 import { PAYLOAD_BYTES } from "./content";
@@ -42,23 +42,5 @@ function stateQuery(state?: string) {
   return { state: "delayed", retrying: String(state === "retrying") };
 }
 
-/** The message that has `text` as its ID or idempotency key, even if it has left. */
-export async function findMessage(
-  queue: QueueId,
-  text: string,
-  fairnessKey: string,
-): Promise<Schemas["MessageDetails"] | undefined> {
-  const path = "/api/tanda/vhosts/{vhost}/queues/{name}/messages/{id}";
-  const byKey = { by: "idempotency_key", outcome: true };
-  // A queue's `dedup-key` can have the fairness key too.
-  const both = fairnessKey ? [{ ...byKey, fairness_key: fairnessKey }] : [];
-  for (const selector of [{ by: "id" }, byKey, ...both]) {
-    try {
-      const query = { ...selector, payload_bytes: 0 };
-      return await send("get", path, { ...queue, id: text }, { query });
-    } catch (error) {
-      // The text is no UUID, no message has it, or the queue does not index such keys.
-      if (!(error instanceof ApiError && [400, 404, 409].includes(error.status))) throw error;
-    }
-  }
-}
+/** A job's page prints a space after the colon, which the broker would take as part of the value. */
+export const headerFilter = (typed: string) => typed.replace(/\s*:\s*/, ":");

@@ -11,6 +11,7 @@ import { setFilters, useFilters } from "../../state/route";
 import { account } from "../../state/session";
 import {
   Details,
+  Key,
   lastErrorOf,
   type MessageProps,
   originOf,
@@ -19,12 +20,13 @@ import {
   State,
 } from "../message/content";
 import { Departed } from "../message/Departed";
+import { handleOf, parseHandle, parseKey } from "../message/keys";
 import { MessageActions } from "../message/MessageActions";
 import { useRunning } from "../message/running";
 import { Timeline } from "../message/Timeline";
 import { CancelByHandle } from "../report/CancelByHandle";
 import { ReportCard } from "../report/ReportCard";
-import { handleOf, isUnfinished, useReport } from "../report/reports";
+import { isUnfinished, useReport } from "../report/reports";
 import { Findings } from "./Findings";
 import type { QueueId } from "./Queue";
 
@@ -88,8 +90,10 @@ function ReadableMessage({ queue, id }: Props) {
   const unknown = details.error?.status === 404 && details.error;
   const mayInspect = access?.configure || account().can_monitor;
   const running = useRunning(holder, current?.state === "leased", 3000)(id);
-  const type = details.data?.message?.job_type;
   const handle = useHandle(held);
+  const storedKey = useFilters().key ?? parseHandle(handle)?.key;
+  const named = storedKey ? parseKey(storedKey) : undefined;
+  const type = details.data?.message?.job_type ?? named?.type;
   const { report, error, isLoading } = useReport(queue.vhost, handle, id);
   // The handle's route leaves a dead letter in place.
   const cancelsByHandle = handle && report && isUnfinished(report) && !origin;
@@ -98,16 +102,23 @@ function ReadableMessage({ queue, id }: Props) {
       title={type || id}
       parent={[queue.name, "queues", queue.vhost, queue.name, "messages"]}
       subtitle={
-        held && (
+        held ? (
           <span class="badges">
             <State {...held} running={running} /> in <QueueLink {...holder} />
             {running && <span>· {describeRun(running)}</span>}
           </span>
+        ) : (
+          named && (
+            <span>
+              Idempotency key <Key stored={storedKey} />
+              {named.tenant && ` of the tenant ${named.tenant}`}
+            </span>
+          )
         )
       }
       actions={
         <>
-          {cancelsByHandle && <CancelByHandle vhost={queue.vhost} handle={handle} />}
+          {cancelsByHandle && <CancelByHandle vhost={queue.vhost} handle={handle} id={id} />}
           {held && access && (
             <MessageActions
               {...held}
@@ -148,6 +159,7 @@ function ReadableMessage({ queue, id }: Props) {
                         error={lastErrorOf(message, history)}
                         message={message}
                         queue={holder}
+                        storedKey={storedKey}
                       />
                     </div>
                   </Card>

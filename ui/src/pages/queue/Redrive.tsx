@@ -9,11 +9,13 @@ import { useSubmit, type Values } from "../../components/form";
 import { Card } from "../../components/layout";
 import { Failure } from "../../components/status";
 import * as format from "../../format";
+import { headerFilter } from "../message/search";
 import { originFilter, type Source } from "./deadLetters";
 import { countOf, type Job, REDRIVE } from "./jobs";
-import { RecentJobs } from "./RecentJobs";
+import type { QueueId } from "./Queue";
+import { JobDetails, RecentJobs } from "./RecentJobs";
 
-type Request = ReturnType<typeof requestOf>;
+type Request = Awaited<ReturnType<typeof requestOf>>;
 type Props = { vhost: string; source: Source; routed?: string[] };
 
 /** The queue whose dead letters move, if the source's other messages must be excluded. */
@@ -28,14 +30,35 @@ function originOf(values: Values, { source, routed }: Props): string | undefined
   throw new Error(`${name} may hold live jobs. Name another queue under “Dead-lettered by”.`);
 }
 
-function requestOf(values: Values, origin: string | undefined) {
+/** A redrive selects a type by its header, whose name the groups of dead letters have. */
+async function typeFilter(queue: QueueId, type: string, origin?: string): Promise<string> {
+  const path = "/api/tanda/vhosts/{vhost}/queues/{name}/dead-letters";
+  const header = origin && originFilter(origin);
+  let cursor: string | undefined;
+  do {
+    const page = await send("get", path, queue, { query: { cursor, header } });
+    const types = page.groups.flatMap((it) => it.types ?? []);
+    const known = types.find((it) => it.name === type) ?? types[0];
+    if (known) return `${known.header}:${type}`;
+    cursor = page.next_cursor ?? undefined;
+  } while (cursor);
+  throw new Error(`No dead letter in ${queue.name} has a type. Clear “Type”.`);
+}
+
+async function requestOf(values: Values, queue: QueueId, origin: string | undefined) {
   const text = (name: string) => values.text(name) || undefined;
+  const type = text("job_type");
+  const headers = [
+    headerFilter(values.text("header")),
+    type && (await typeFilter(queue, type, origin)),
+    origin && originFilter(origin),
+  ];
   return {
     filter: {
-      contains: text("payload"),
+      contains: values.exact("payload") || undefined,
       fairness_key: text("fairness_key"),
       reason: text("reason"),
-      header: [text("header"), origin && originFilter(origin)].filter((it) => it !== undefined),
+      header: headers.flatMap((it) => it || []),
     },
     count: values.number("count"),
     rate: values.number("rate"),
@@ -49,7 +72,7 @@ export function Redrive(props: Props) {
   const [tried, setTried] = useState<{ id: string; request: Request; origin?: string }>();
   const { busy, error, onSubmit } = useSubmit(async (values) => {
     const origin = originOf(values, props);
-    const request = requestOf(values, origin);
+    const request = await requestOf(values, queue, origin);
     const body = { ...request, rate: undefined, dry_run: true };
     setTried({ request, origin, id: (await send("post", REDRIVE.all, queue, { body })).id });
     refresh();
@@ -75,6 +98,7 @@ export function Redrive(props: Props) {
           The dead letters {tried.origin && `of ${tried.origin} `}leave{" "}
           <strong>{queue.name}</strong>, and consumers receive them again.
         </p>
+        <JobDetails job={job} vhost={vhost} />
       </Action>
     );
   return (
@@ -84,9 +108,10 @@ export function Redrive(props: Props) {
           <p class="muted">Every field is optional. A dry run shows what would move.</p>
           <div class="fields">
             <Input name="payload" label="Payload contains" />
-            <Input name="header" label="Header" placeholder="name:value" />
+            <Input name="header" label="Header" placeholder="name: value" />
           </div>
           <div class="fields">
+            <Input name="job_type" label="Type" />
             <Input name="fairness_key" label="Tenant" />
             <Input name="reason" label="Dead-letter reason" />
           </div>

@@ -3,8 +3,11 @@ import { Action } from "../../components/dialog";
 import type { Values } from "../../components/form";
 import { ForgetKey, forgetsKey } from "../queue/ForgetKey";
 
-export function CancelByHandle(job: { vhost: string; handle: string }) {
+export function CancelByHandle({ id, ...job }: { vhost: string; handle: string; id: string }) {
   const run = async (values: Values) => {
+    // A later job with the same key takes over the handle.
+    const report = await send("get", "/api/tanda/vhosts/{vhost}/reports/{handle}", job);
+    if (report.id !== id) return "The job had already ended.";
     const path = "/api/tanda/vhosts/{vhost}/reports/{handle}/cancel";
     const query = { force: true, forget_key: forgetsKey(values) };
     const { cancelled } = await send("post", path, job, { query });

@@ -42,16 +42,22 @@ function Results(props: { vhost: string; job: string; found: Schemas["TenantMess
   const { vhost, job, found } = props;
   return (
     <>
-      {found.messages.map((it) => (
+      {found.messages.map((details) => (
         <FoundMessage
-          key={`${it.queue} ${it.id}`}
-          vhost={vhost}
-          idempotencyKey={job}
-          details={it}
+          key={`${details.queue} ${details.id}`}
+          job={{
+            queue: { vhost, name: details.queue },
+            id: details.id,
+            key: details.idempotency_key ?? job,
+            details,
+          }}
         />
       ))}
       {found.messages.length === 0 && (
-        <p>No job was found. A queue remembers a finished job only for its dedup-window.</p>
+        <p>
+          No job was found. A queue remembers the key of a finished job only for its dedup-window.
+          For a named job, also search its queue's Jobs tab for the key, the tenant and the type.
+        </p>
       )}
       <MissingQueues names={found.unavailable_queues} cause="these queues are unavailable" />
       <MissingQueues names={found.forbidden_queues} cause="you may not read these queues" />

@@ -91,7 +91,11 @@ export function TenantMessages(props: {
               kind === "dead"
                 ? { label: "Error", cell: (it) => it.dead_letter?.error || it.dead_letter?.reason }
                 : { label: "State", cell: (it) => <Badge>{stateWord(it.state)}</Badge> },
-              { label: "Payload", minor: true, cell: (it) => <code>{it.payload}</code> },
+              {
+                label: "Payload",
+                minor: true,
+                cell: (it) => <p class="preview text">{it.payload}</p>,
+              },
               {
                 label: "Failed deliveries",
                 numeric: true,
