@@ -51,6 +51,8 @@ pub(super) struct Round {
     pub(super) interval_ms: u64,
     /// The groups whose slices have all arrived. A queue of another group is unknown, not deleted.
     pub(super) complete_groups: BTreeSet<GroupId>,
+    /// The round has ended, and all groups are complete.
+    pub(super) is_complete: bool,
     /// The queues so far.
     pub(super) queues: usize,
 }
@@ -109,11 +111,14 @@ impl Sampler {
                 ..Round::default()
             };
             let scan = QueueScan::begin(&monitor.deps.client).await;
-            for group in scan.available_groups() {
+            let groups = scan.available_groups();
+            for &group in &groups {
                 if self.sample_group(&scan, group).await.is_ok() {
                     self.round.complete_groups.insert(group);
                 }
             }
+            self.round.is_complete =
+                scan.is_complete() && self.round.complete_groups.len() == groups.len();
             self.notify(|monitor, round| {
                 monitor.queue_history.on_round_end(round);
                 monitor.attention.on_round_end(round);

@@ -51,6 +51,8 @@ pub(super) async fn longest_timeline(
         .into_parts()
         .0
         .map(|it| it.timeline.shifted(it.now, now));
-    let all = others.chain([own]).map(|it| it.since(start_ms));
-    Ok(all.max_by_key(Timeline::covered_ms).unwrap_or_default())
+    // The timeline stays whole, so that the totals of a time do not depend on `age_ms`.
+    let covered_ms = |it: &Timeline| it.clone().since(start_ms).covered_ms();
+    let longest = others.chain([own]).max_by_key(covered_ms);
+    Ok(longest.unwrap_or_default())
 }

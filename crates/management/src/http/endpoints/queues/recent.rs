@@ -57,12 +57,16 @@ async fn show(
     let period = Period::read(&Query::read(query.as_deref())?)?;
     let queue = QueueRef::open(&state, &vhost, &name).await?;
     let now = state.clock.now();
+    let outcomes = work::jobs(&state, queue.vhost, &name).await?.outcomes;
     let sample = queue.sample().await?;
     let leader = cluster::view(&state).and_then(|it| it.leader_of(sample.group));
-    let outcomes = work::jobs(&state, queue.vhost, &name).await?.outcomes;
     let present = Point::of(&sample, leader, now).with_outcomes(&outcomes);
     let age_ms = period.age_ms + period.rate_window_ms();
-    let timeline = longest_timeline(&state, QueueKey::of(&sample), age_ms).await?;
+    let (key, history) = (QueueKey::of(&sample), &state.monitor.queue_history);
+    let timeline = match history.of_new_queue(key, &present, &outcomes.ledger) {
+        Some(timeline) => timeline,
+        None => longest_timeline(&state, key, age_ms).await?,
+    };
     let wall_now = state.clock.wall_offset().to_wall(now);
     let samples = blocking::run(move || {
         let timeline = timeline.ending_with(present).shifted(now, wall_now);

@@ -9,10 +9,13 @@ mod series;
 mod tests;
 pub(crate) mod timeline;
 
-use std::collections::{BTreeMap, btree_map::Entry};
+use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
-use tanda_model::{Millis, manage::monitor::QueueSample};
+use tanda_model::{
+    Ledger, Millis,
+    manage::monitor::{Counter, QueueSample},
+};
 
 use self::{point::Point, series::Series, timeline::Timeline};
 use super::sampler::{QueueKey, Round, SampledSlice};
@@ -42,6 +45,19 @@ struct Table {
     last_round: Round,
 }
 
+impl Table {
+    /// The zero point of a queue that was created since the last round, dated at that round.
+    ///
+    /// A move can also hide a queue from a round. Its ledger then has jobs that the counters lack,
+    /// as it has after a change of leader.
+    fn origin(&self, queue: QueueKey, point: &Point, ledger: &Ledger) -> Option<Point> {
+        let is_new = self.last_round.is_complete
+            && !self.series.contains_key(&queue)
+            && point.counters.get(Counter::Enqueue as usize) >= Some(&ledger.arrived);
+        is_new.then(|| point.zero_at(self.last_round.started_at))
+    }
+}
+
 impl QueueHistory {
     /// A limit of 0 is none.
     pub(crate) fn new(memory_limit_bytes: u64) -> Self {
@@ -65,6 +81,22 @@ impl QueueHistory {
             points: series.points(),
             is_current,
         }
+    }
+
+    /// The timeline of a queue that is too new to have a sample. Read `ledger` before `present`.
+    pub(crate) fn of_new_queue(
+        &self,
+        queue: QueueKey,
+        present: &Point,
+        ledger: &Ledger,
+    ) -> Option<Timeline> {
+        let table = self.table.lock();
+        let origin = table.origin(queue, present, ledger)?;
+        Some(Timeline {
+            points: vec![origin],
+            is_current: (table.last_round)
+                .is_continuous(Millis(origin.at_ms), Millis(present.at_ms)),
+        })
     }
 
     /// The delayed messages of `sample` that wait for a retry. In a cluster, only the sampler's
@@ -91,15 +123,14 @@ impl QueueHistory {
             // Locked for each queue, so that a request does not wait for a whole slice.
             let mut table = self.table.lock();
             let share = self.budget_bytes / table.changing.max(1);
-            match table.series.entry(QueueKey::of(sample)) {
-                Entry::Vacant(entry) => {
-                    entry.insert(Series::new(&point));
-                }
-                Entry::Occupied(entry) => {
-                    let bytes_max = share.clamp(SERIES_BYTES_MIN, SERIES_BYTES_MAX);
-                    entry.into_mut().record(point, round, bytes_max);
-                }
+            let queue = QueueKey::of(sample);
+            if let Some(origin) = table.origin(queue, &point, &sample.outcomes().ledger) {
+                table.series.insert(queue, Series::new(&origin));
             }
+            let bytes_max = share.clamp(SERIES_BYTES_MIN, SERIES_BYTES_MAX);
+            (table.series.entry(queue))
+                .and_modify(|it| it.record(point, round, bytes_max))
+                .or_insert_with(|| Series::new(&point));
         }
     }
 

@@ -65,6 +65,17 @@ impl Point {
         }
     }
 
+    /// The same queue and leader before anything has happened.
+    pub(super) fn zero_at(&self, at: Millis) -> Self {
+        Self {
+            at_ms: at.0,
+            has_outcomes: 1,
+            group: self.group,
+            leader: self.leader,
+            ..Self::default()
+        }
+    }
+
     /// The delayed messages that wait for a retry.
     pub(crate) fn retrying(&self) -> Option<u64> {
         (self.has_outcomes == 1).then_some(self.retrying)

@@ -112,6 +112,28 @@ fn an_outage_a_stall_and_the_time_before_the_first_sample_are_unknown() {
 }
 
 #[test]
+fn only_a_queue_that_is_known_to_be_new_starts_at_zero() {
+    let first = |was_complete: bool, arrived: u64| {
+        let mut rounds = Rounds::new(1 << 20);
+        rounds.next(vec![]);
+        rounds.history.table.lock().last_round.is_complete = was_complete;
+        let mut sample = queue(1, 7, 7);
+        sample.outcomes.get_or_insert_default().ledger.arrived = arrived;
+        let present = Point::of(&sample, Some(rounds.leader), Millis(6000));
+        let ledger = &sample.outcomes().ledger;
+        let early = (rounds.history).of_new_queue(QueueKey::of(&sample), &present, ledger);
+        let early = early.and_then(|it| it.ending_with(present).at(5500));
+        rounds.next(vec![sample]);
+        (early.map(|it| it.lengths[0]), rounds.length(1, 7))
+    };
+    assert_eq!(first(true, 7), (Some(0), Some(0)));
+    // The node has started, or a group has had no leader.
+    assert_eq!(first(false, 7), (None, None));
+    // Another leader has counted two of the jobs.
+    assert_eq!(first(true, 9), (None, None));
+}
+
+#[test]
 fn counters_rise_evenly_and_continue_after_a_change_of_leader() {
     let mut rounds = Rounds::new(1 << 20);
     for (leader, published) in [(1, 0), (1, 0), (1, 50), (2, 60), (2, 70), (2, 5)] {

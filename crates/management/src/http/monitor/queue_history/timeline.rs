@@ -6,7 +6,7 @@ use tanda_runtime::shard::Monotonic;
 
 use super::{jobs::JobTotals, point::Point};
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Timeline {
     /// The oldest first.
     pub(super) points: Vec<Point>,
