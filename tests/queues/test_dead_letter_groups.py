@@ -12,6 +12,7 @@ from clients import Clients
 PATTERNS = {
     "order * not found": ["order 17 not found", "order 123456 not found"],
     "order * not found in Zürich": ["order 17 not found in Zürich"],
+    "account * is closed": ["account a1 is closed", "account a11 is closed"],
     "HTTP 503 after *": ["HTTP 503 after 30s", "HTTP 503 after 5ms"],
     "HTTP 404 after *": ["HTTP 404 after 30s"],
     "API answered 503": ["API answered 503"],

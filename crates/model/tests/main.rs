@@ -5,6 +5,7 @@ mod api_key_hash;
 mod content;
 mod cost;
 mod due_time;
+mod error_pattern;
 mod ids;
 mod key_value;
 mod meter;

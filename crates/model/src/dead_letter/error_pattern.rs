@@ -17,6 +17,11 @@ const UNITS: [&str; 9] = [
     "items",
     "rows",
 ];
+/// These end in a digit like an ID.
+const NAMES: [&str; 13] = [
+    "base64", "ec2", "http2", "ipv4", "ipv6", "md5", "oauth2", "s3", "sha1", "sha256", "sha512",
+    "utf8", "x509",
+];
 const UUID_BYTES: usize = 36;
 
 /// The error with `*` for each ID and number. A pattern is its own pattern, so a filter accepts
@@ -33,7 +38,7 @@ pub fn error_pattern(error: &str) -> String {
         };
         let (token, after) = rest.split_at(len.max(first.len_utf8()));
         let before = error.get(..error.len() - rest.len()).unwrap_or_default();
-        let is_code = expects_code && len <= CODE_BYTES_MAX || is_status(before, token, after);
+        let is_code = expects_code && can_be_code(token) || is_status(before, token, after);
         let is_masked = starts_with_uuid(token) || is_variable(token) && !is_code;
         pattern.push_str(if is_masked { "*" } else { token });
         if len > 0 {
@@ -44,6 +49,11 @@ pub fn error_pattern(error: &str) -> String {
         rest = after;
     }
     pattern
+}
+
+/// `E101` and `42P01` are codes, but `a11` is an ID.
+fn can_be_code(token: &str) -> bool {
+    token.len() <= CODE_BYTES_MAX && !token.starts_with(|it: char| it.is_ascii_lowercase())
 }
 
 /// Whether a token is a status code of HTTP or SMTP, and not a quantity or a part of a number.
@@ -76,11 +86,13 @@ fn starts_with_uuid(text: &str) -> bool {
     start.is_some_and(|it| it.iter().enumerate().all(fits))
 }
 
-/// Names such as `S3Error` and `sha256` have one short run of digits, and random IDs have more.
+/// A name such as `S3Error` has one short run of digits inside it. IDs have more, or end in one.
 fn is_variable(word: &str) -> bool {
     let digits = word.bytes().filter(u8::is_ascii_digit).count();
     let runs = word.split(|it: char| !it.is_ascii_digit());
     word.starts_with(|it: char| it.is_ascii_digit())
+        || word.ends_with(|it: char| it.is_ascii_digit())
+            && !NAMES.iter().any(|it| it.eq_ignore_ascii_case(word))
         || digits > 3
         || runs.filter(|it| !it.is_empty()).count() > 1
         || digits > 0 && word.len() >= 6 && word.bytes().all(|it| it.is_ascii_hexdigit())
