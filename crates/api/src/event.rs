@@ -41,7 +41,7 @@ string_enum! {
     EventKind {
         Settings, Policy, Definitions, Pause, Resume, Limit, Purge, Redrive, Removal, AlarmStart,
         AlarmEnd, Leader, FindingStart, FindingEnd, Deletion, Override, SchedulePause,
-        ScheduleResume,
+        ScheduleResume, Cancellation, Release,
     }
 }
 

@@ -3,16 +3,18 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use parking_lot::Mutex;
-use tanda_api::event::Event;
+use tanda_api::event::{Event, EventKind};
 
 /// Of one virtual host, or of the whole broker.
 const EVENTS_MAX: usize = 1000;
+/// Programs cancel jobs at any rate, so those events have a short list that evicts no others.
+const JOB_EVENTS_MAX: usize = 100;
 const BYTES_MAX: u64 = 16 << 20;
 const MEMORY_LIMIT_DIVISOR: u64 = 128;
 const CHANGES_MAX: usize = 32;
 const TEXT_BYTES_MAX: usize = 255;
 
-/// Each virtual host has its own list. When all are full, the largest loses its oldest event.
+/// Each virtual host has its own lists. When all are full, the largest loses its oldest event.
 #[derive(Debug)]
 pub struct EventLog {
     bytes_max: usize,
@@ -21,8 +23,28 @@ pub struct EventLog {
 
 #[derive(Debug, Default)]
 struct Lists {
-    by_vhost: BTreeMap<Option<String>, List>,
+    by_vhost: BTreeMap<ListKey, List>,
     bytes: usize,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ListKey {
+    vhost: Option<String>,
+    events_max: usize,
+}
+
+impl ListKey {
+    fn of(event: &Event) -> Self {
+        let is_of_job = matches!(event.kind, EventKind::Cancellation | EventKind::Release);
+        Self {
+            vhost: event.vhost.clone(),
+            events_max: if is_of_job {
+                JOB_EVENTS_MAX
+            } else {
+                EVENTS_MAX
+            },
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -50,11 +72,13 @@ impl EventLog {
     pub fn push(&self, event: Event) {
         let event = shortened(event);
         let Lists { by_vhost, bytes } = &mut *self.lists.lock();
-        let list = by_vhost.entry(event.vhost.clone()).or_default();
+        let key = ListKey::of(&event);
+        let events_max = key.events_max;
+        let list = by_vhost.entry(key).or_default();
         list.bytes += bytes_of(&event);
         *bytes += bytes_of(&event);
         list.events.push_back(event);
-        if list.events.len() > EVENTS_MAX {
+        if list.events.len() > events_max {
             *bytes -= list.forget_oldest();
         }
         while *bytes > self.bytes_max
@@ -71,7 +95,7 @@ impl EventLog {
         is_wanted: impl Fn(&Event) -> bool,
     ) -> (Vec<Event>, u64) {
         let lists = self.lists.lock();
-        let selected = (lists.by_vhost.iter()).filter(|(vhost, _)| is_selected(vhost.as_deref()));
+        let selected = (lists.by_vhost.iter()).filter(|(key, _)| is_selected(key.vhost.as_deref()));
         let forgotten_at_ms = selected.clone().map(|(_, it)| it.forgotten_at_ms).max();
         let events = selected.flat_map(|(_, it)| &it.events);
         let events = events.filter(|it| is_wanted(it)).cloned();
@@ -81,8 +105,8 @@ impl EventLog {
     /// Forgets the virtual hosts that did not exist at a time, and have had no event since.
     pub fn forget_deleted(&self, at_ms: u64, exists: impl Fn(&str) -> bool) {
         let Lists { by_vhost, bytes } = &mut *self.lists.lock();
-        by_vhost.retain(|vhost, list| {
-            vhost.as_deref().is_none_or(&exists)
+        by_vhost.retain(|key, list| {
+            key.vhost.as_deref().is_none_or(&exists)
                 || list.events.back().is_some_and(|it| it.at_ms >= at_ms)
         });
         *bytes = by_vhost.values().map(|it| it.bytes).sum();
@@ -134,9 +158,17 @@ fn bytes_of(event: &Event) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use tanda_api::event::EventKind;
-
     use super::*;
+
+    #[test]
+    fn cancellations_evict_no_other_events() {
+        let log = EventLog::new(0);
+        log.push(Event::new(EventKind::Purge, ""));
+        (0..5000).for_each(|_| log.push(Event::new(EventKind::Cancellation, "")));
+        let count = |kind| log.read(|_| true, |it| it.kind == kind).0.len();
+        let counts = [EventKind::Purge, EventKind::Cancellation].map(count);
+        assert_eq!(counts, [1, JOB_EVENTS_MAX]);
+    }
 
     #[test]
     fn a_flood_in_one_virtual_host_evicts_only_its_own_events() {

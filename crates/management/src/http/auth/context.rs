@@ -106,6 +106,12 @@ impl AuthContext {
         }
     }
 
+    /// Records an event that depends on the result of an audited change.
+    pub(crate) fn record(&self, event: Event) {
+        let actor = self.principal.actor();
+        self.state.audit.record(Event { actor, ..event });
+    }
+
     /// Writes a successful action to the audit log.
     pub(crate) fn audit_success(&self, action: &str, object: &str) {
         self.note(action, object, AuditOutcome::Done);

@@ -232,6 +232,12 @@ impl Principal {
         )
     }
 
+    /// The name under which events list the principal's changes.
+    pub(crate) fn actor(&self) -> Option<String> {
+        let key = self.key().map(|it| &*it.name);
+        key.or_else(|| self.user_name()).map(str::to_owned)
+    }
+
     pub(crate) fn user_name(&self) -> Option<&str> {
         match self {
             Self::Caller(..) => None,

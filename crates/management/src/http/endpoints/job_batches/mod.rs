@@ -10,6 +10,7 @@ mod stored_final_job;
 mod target;
 
 use axum::extract::{Path, RawQuery, Request};
+use tanda_api::event::{Event, EventKind};
 use tanda_api::job_batch::{self as api, BatchHeader, JobBatch, JobBatchChange, JobBatchPage};
 use tanda_model::{
     Feature,
@@ -190,6 +191,11 @@ async fn cancel(
         batch.fairness_key,
         if blocks { ", blocked" } else { "" }
     );
+    let event = Event {
+        fairness_key: Some(batch.fairness_key.clone()).filter(|it| !it.is_empty()),
+        ..Event::new(EventKind::Cancellation, "cancelled a batch")
+    };
+    let event = event.of_queue(scope.permits().vhost, &batch.queue);
     let cancel = |batch| {
         let target = &target;
         async move {
@@ -211,6 +217,9 @@ async fn cancel(
         })
     };
     let update = scope.audited(&details, change).await?;
+    if update.is_changed {
+        auth.record(event);
+    }
     Ok(respond(&state, update, |queue| scope.can_see(queue)))
 }
 

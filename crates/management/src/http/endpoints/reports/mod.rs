@@ -15,6 +15,7 @@ use axum::{
 };
 use hyper::upgrade::OnUpgrade;
 use serde::Deserialize;
+use tanda_api::event::{Event, EventKind};
 use tanda_api::report::{JobCancellation, JobReport, PROTOCOL};
 use tanda_model::{Feature, VhostInfo};
 
@@ -105,6 +106,10 @@ async fn cancel(
     );
     let change = cancellation.run(&handle, access);
     let cancelled = auth.audited(ACTION, &object, change).await?;
+    if cancelled {
+        let event = Event::new(EventKind::Cancellation, "cancelled a job by its handle");
+        auth.record(event.of_queue(path.vhost(&auth), &handle.queue.name));
+    }
     Ok(Json(JobCancellation { cancelled }))
 }
 

@@ -14,6 +14,7 @@ use axum::{
     extract::Path,
     http::{StatusCode, Uri},
 };
+use tanda_api::event::{self, Event};
 use tanda_api::message::{MessageDetails, MessageEvent, MessageHistory};
 use tanda_model::{
     MessageId, Permission,
@@ -92,6 +93,7 @@ async fn cancel(
     };
     let mut request = MessageRequest::new(&state, auth, queue, options);
     let mut report = request.change(ACTION, action).await?;
+    request.record(event::EventKind::Cancellation, "cancelled", &report);
     let had_left = report.message.take().is_none();
     let (missing, Json(details)) = request.respond(report).await?;
     Ok((
@@ -116,6 +118,7 @@ async fn release(
     let options = Options::read(id, &uri, &body, options::RELEASE)?;
     let mut request = MessageRequest::new(&state, auth, queue, options);
     let mut report = request.change(ACTION, Action::Release).await?;
+    request.record(event::EventKind::Release, "released", &report);
     // The release is durable, so a failed read must not fail the request.
     if let Ok(after) = request.read().await {
         report.message = after.and_then(|it| it.message);
@@ -171,6 +174,17 @@ impl<'a> MessageRequest<'a> {
         );
         let change = async { self.lookup.run(&self.queue, action).await?.ok_or(missing) };
         self.auth.audited(name, &object, change).await
+    }
+
+    fn record(&self, kind: event::EventKind, verb: &str, report: &MessageReport) {
+        // Forgetting the key of a job that has left changes no job.
+        if let Some(job) = &report.message {
+            let event = Event {
+                fairness_key: Some(job.fairness_key.clone()).filter(|it| !it.is_empty()),
+                ..Event::new(kind, format!("{verb} the job {}", report.id))
+            };
+            (self.auth).record(event.of_queue(&self.queue.vhost_name, &self.queue.name));
+        }
     }
 
     /// Shows a message that is not in the queue: in the dead-letter queue, or by what remains.

@@ -1,8 +1,11 @@
 //! Runs one task as a sequence of engine steps. A step's reply waits until its changes are durable,
 //! so the task reports only those.
 
+mod outcome;
+
 use std::{ops::Range, sync::Arc, time::Duration};
 
+use tanda_api::event::Event;
 use tanda_api::redrive::{Job as Task, State};
 use tanda_model::{AdminCall, Permission, QueueId, manage::browse::BrowseError};
 use tanda_runtime::client::ClientError;
@@ -61,14 +64,20 @@ pub(super) struct Runner<S> {
 
 impl<S: Steps> Runner<S> {
     pub(super) async fn run(mut self) {
-        let outcome = self.run_steps().await;
-        self.entry.status.send_modify(|task| {
-            task.ended_at_ms = Some(self.state.clock.wall_now().0);
-            (task.state, task.error) = match outcome {
-                Ok(state) => (state, None),
-                Err(error) => (State::Failed, Some(error)),
-            };
-        });
+        let end = self.run_steps().await;
+        let mut task = self.entry.task();
+        task.ended_at_ms = Some(self.state.clock.wall_now().0);
+        (task.state, task.error) = match end {
+            Ok(state) => (state, None),
+            Err(error) => (State::Failed, Some(error)),
+        };
+        if !task.dry_run {
+            for event in outcome::events(S::KIND, &task, &self.queue.vhost_name) {
+                let actor = self.principal.actor();
+                self.state.audit.record(Event { actor, ..event });
+            }
+        }
+        self.entry.status.send_replace(task);
     }
 
     async fn run_steps(&mut self) -> Result<State, String> {
