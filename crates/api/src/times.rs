@@ -123,4 +123,7 @@ pub struct ListedTenant {
     pub partial_backlog: bool,
     /// `completed` and `failed` are lower bounds, and `wait` may lack some jobs.
     pub partial_counts: bool,
+    /// It is paused in a queue that the caller may configure or monitor. Null until an upgraded
+    /// cluster is finalized.
+    pub paused: Option<bool>,
 }

@@ -118,6 +118,20 @@ fn the_state_of_a_throttle_and_its_buckets() {
 }
 
 #[test]
+fn jobs_beyond_a_busy_bucket_wait_before_a_worker_asks_for_them() {
+    for keyed in [|it| it, by_key] {
+        // The worker's credit, and the jobs that then wait for the throttle.
+        for (credit, waiting) in [(1, 0), (3, 6), (4, 6), (5, 6)] {
+            let mut b = Broker::with(patient("jobs"));
+            b.send(&Vec::from_iter((0..10).map(|it| of("k", &it.to_string()))));
+            b.throttled("w", "jobs", Some(credit), &[keyed(per("api", 4, 1_000))]);
+            let stats = b.throttle("api", 1).unwrap();
+            assert_eq!([stats.waiting, stats.buckets[0].waiting], [waiting; 2]);
+        }
+    }
+}
+
+#[test]
 fn a_throttle_is_removed_with_its_last_subscriber() {
     let mut b = Broker::with(queue("jobs"));
     let w = b.throttled("w", "jobs", None, &[per("api", 1, 1_000)]);

@@ -60,22 +60,40 @@ pub(super) fn join(
             all.dedup_by(|a, b| a.name == b.name);
         }
         (AdminReply::Throttle(Ok(it)), AdminRequest::ThrottleStats { top_buckets, .. }) => {
-            it.queues.sort_unstable();
-            it.buckets.sort_by_key(|it| core::cmp::Reverse(it.waiting));
-            it.buckets.truncate(*top_buckets as usize);
+            sort_throttle(it, *top_buckets);
         }
         (AdminReply::Manage(reply), AdminRequest::Manage(request)) => {
-            if let manage::Reply::Throttles(throttles::Reply::ListThrottles(all)) = &mut **reply
-                && let manage::Request::Throttles(throttles::Request::ListThrottles(it)) =
-                    &**request
+            if let manage::Reply::Throttles(reply) = &mut **reply
+                && let manage::Request::Throttles(request) = &**request
             {
-                all.sort_by(|a, b| a.name.cmp(&b.name));
-                ThrottleSummary::truncate(all, it.limit);
+                sort_throttles(request, reply);
             }
         }
         _ => {}
     }
     Some(joined)
+}
+
+fn sort_throttles(request: &throttles::Request, reply: &mut throttles::Reply) {
+    use throttles::{Reply, Request};
+    match (request, reply) {
+        (Request::ListThrottles(it), Reply::ListThrottles(all)) => {
+            all.sort_by(|a, b| a.name.cmp(&b.name));
+            ThrottleSummary::truncate(all, it.limit);
+        }
+        (Request::ShowThrottleVariant(it), Reply::ShowThrottleVariant(Ok(stats))) => {
+            sort_throttle(stats, it.top_buckets);
+        }
+        _ => {}
+    }
+}
+
+fn sort_throttle(stats: &mut ThrottleStats, top_buckets: u32) {
+    stats.queues.sort_unstable();
+    stats
+        .buckets
+        .sort_by_key(|it| core::cmp::Reverse(it.waiting));
+    stats.buckets.truncate(top_buckets as usize);
 }
 
 fn add(sum: &mut AdminReply, group: GroupId, reply: AdminReply) {
@@ -104,7 +122,7 @@ fn add_managed(sum: &mut manage::Reply, group: GroupId, reply: manage::Reply) {
     use consumers::Reply::ConsumersOfConnection;
     use manage::Reply::{Consumers, Monitor, Throttles, Work};
     use monitor::Reply::{ReadBroker, ReadLedgerTotals, ServedKeys};
-    use throttles::Reply::{ListThrottles, ReadOverriddenBuckets};
+    use throttles::Reply::{ListThrottles, ReadOverriddenBuckets, ShowThrottleVariant};
     use work::Reply::ListFinalJobQueues;
     match (sum, reply) {
         (Work(ListFinalJobQueues(all)), Work(ListFinalJobQueues(more))) => all.extend(more),
@@ -124,6 +142,12 @@ fn add_managed(sum: &mut manage::Reply, group: GroupId, reply: manage::Reply) {
                     let most = known.entry(limit).or_default();
                     *most = counted.max(*most);
                 }
+            }
+        }
+        (Throttles(ShowThrottleVariant(sum)), Throttles(ShowThrottleVariant(Ok(more)))) => {
+            match sum {
+                Ok(sum) => add_throttle(sum, more),
+                Err(_) => *sum = Ok(more),
             }
         }
         (Throttles(ListThrottles(all)), Throttles(ListThrottles(more))) => {
@@ -200,6 +224,7 @@ fn cursor(request: &mut AdminRequest) -> Option<&mut u32> {
     | Work(work::Request::SampleTimes(work::SampleTimes { from, .. }))
     | Work(work::Request::SampleRunning(work::SampleRunning { from, .. }))
     | Work(work::Request::SampleResets(work::SampleResets { from, .. }))
+    | Work(work::Request::SamplePausedTenants(work::SamplePausedTenants { from, .. }))
     | Work(work::Request::SampleNamedJobs(work::SampleNamedJobs { from, .. }))
     | Work(work::Request::SampleTenants(work::SampleTenants { from, .. }))
     | Work(work::Request::SampleLateAcks(work::SampleLateAcks { from }))
@@ -251,6 +276,7 @@ pub(super) fn continue_list(reply: &mut AdminReply, group: GroupId, next: Option
     | Work(work::Reply::SampleTimes(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleRunning(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleResets(monitor::Slice { next, .. }))
+    | Work(work::Reply::SamplePausedTenants(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleNamedJobs(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleTenants(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleLateAcks(monitor::Slice { next, .. }))

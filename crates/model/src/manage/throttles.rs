@@ -2,7 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::{ThrottleLimit, ThrottleSummary};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    KeyPart, ThrottleLimit, ThrottleNotFound, ThrottleStats, ThrottleSummary, ThrottleUnit,
+};
 
 family! { Throttles:
     /// Lists the declared throttles by name.
@@ -21,6 +25,34 @@ family! { Throttles:
         /// The values of each bucket.
         buckets: Vec<Vec<String>>,
     } -> Vec<BTreeMap<ThrottleLimit, u64>>;
+
+    /// Like [`crate::AdminRequest::ThrottleStats`], for one of several throttles with a name.
+    ShowThrottleVariant {
+        /// As in that request.
+        name: String,
+        /// Selects the throttle.
+        variant: Variant,
+        /// The most buckets to report.
+        top_buckets: u32,
+    } -> Result<ThrottleStats, ThrottleNotFound>;
+}
+
+/// What tells the throttles of one name apart.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Variant {
+    /// The key as text, such as `header:account,fairness-key`; empty for none.
+    pub key: String,
+    /// The unit.
+    pub counts: ThrottleUnit,
+}
+
+impl Variant {
+    /// Whether a throttle with this key and unit is meant.
+    #[must_use]
+    pub fn is(&self, key: &[KeyPart], counts: ThrottleUnit) -> bool {
+        let parts = Vec::from_iter(key.iter().map(KeyPart::to_string));
+        self.counts == counts && self.key == parts.join(",")
+    }
 }
 
 impl Reply {
@@ -29,6 +61,9 @@ impl Reply {
         match self {
             Self::ListThrottles(throttles) => throttles.iter().map(bytes).sum(),
             Self::ReadOverriddenBuckets(buckets) => size_of_val(buckets.as_slice()),
+            Self::ShowThrottleVariant(stats) => {
+                (stats.as_ref()).map_or(0, |it| size_of_val(it.buckets.as_slice()))
+            }
         }
     }
 }

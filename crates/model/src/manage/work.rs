@@ -195,6 +195,15 @@ family! { Work:
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<FailedJobBatches>>;
+    /// Like [`super::monitor::SampleQueues`], for those of some tenants that each queue has paused.
+    SamplePausedTenants {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+        /// The queues.
+        scope: QueueScope,
+        /// The fairness keys.
+        keys: Vec<String>,
+    } -> Slice<Vec<QueueRows<String>>>;
 }
 
 /// Selects the queues that match every field.
@@ -350,6 +359,9 @@ impl Reply {
                 slice.part.iter().map(|it| it.rows.len()).sum::<usize>() * KEY_BYTES
             }
             Self::SampleTenants(slice) => {
+                slice.part.iter().map(|it| it.rows.len()).sum::<usize>() * KEY_BYTES
+            }
+            Self::SamplePausedTenants(slice) => {
                 slice.part.iter().map(|it| it.rows.len()).sum::<usize>() * KEY_BYTES
             }
             Self::SampleLateAcks(slice) => slice.part.len() * KEY_BYTES,

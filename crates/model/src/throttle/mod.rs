@@ -46,7 +46,7 @@ impl ThrottleSpec {
 }
 
 /// What a throttle counts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ThrottleUnit {
     /// Each delivery counts as 1.
     #[default]

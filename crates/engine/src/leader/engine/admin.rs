@@ -1,10 +1,10 @@
 //! Dispatches administrative requests, operations and deletions.
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
-use tanda_model::manage::Request;
 use tanda_model::manage::import::Request::{
     CheckImport, FindKnownJobs, FindMessages, ImportMessages, RestoreMessages,
 };
+use tanda_model::manage::{Request, throttles};
 use tanda_model::typed::DataType;
 use tanda_model::{AdminReply, AdminRequest, ConfigRequest, Lsn, ReplyTo, VhostCounts, VhostId};
 
@@ -90,7 +90,7 @@ impl Engine {
             }
             AdminRequest::ThrottleStats { name, top_buckets } => {
                 let name = namespace::resolve(&self.core, &self.core.throttles, &name);
-                let work = Work::Buckets(Box::new(BucketWalk::new(name, top_buckets)));
+                let work = Work::Buckets(Box::new(BucketWalk::new(name, None, top_buckets)));
                 return self.run_operation(cx, Some(Operation::global(to, work)));
             }
             AdminRequest::ThrottleBucket {
@@ -295,11 +295,26 @@ impl Engine {
             Request::ImportQueue(it) => declarer!(self).on_import_queue(cx, to, it),
             Request::ChangeSettings(it) => updater!(self).on_change_settings(cx, to, it),
             Request::Settings(it) => cx.answer(to, self.inspector().on_settings(&it).into()),
-            Request::Throttles(it) => {
-                let reply = self.inspector().on_throttles(cx.now, it);
-                reply_after(cx, to, self.core.catalog_lsn(), reply.into());
-            }
+            Request::Throttles(it) => self.on_throttles(cx, to, it),
         }
+    }
+
+    fn on_throttles(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: throttles::Request) {
+        use throttles::{Reply, Request};
+        let reply = match request {
+            Request::ListThrottles(it) => {
+                let after = it.after.as_deref();
+                Reply::ListThrottles(self.inspector().throttles_after(after, it.limit))
+            }
+            Request::ReadOverriddenBuckets(it) => self.inspector().overridden_buckets(cx.now, &it),
+            Request::ShowThrottleVariant(it) => {
+                let name = namespace::resolve(&self.core, &self.core.throttles, &it.name);
+                let walk = BucketWalk::new(name, Some(it.variant), it.top_buckets);
+                let work = Work::Buckets(Box::new(walk));
+                return self.run_operation(cx, Some(Operation::global(to, work)));
+            }
+        };
+        reply_after(cx, to, self.core.catalog_lsn(), reply.into());
     }
 
     /// Continues a request whose scripts are valid.

@@ -32,6 +32,7 @@ pub(crate) mod stats;
 mod tenant;
 mod tenant_backlog;
 mod tenant_rows;
+mod throttle_backlog;
 mod throttle_faults;
 pub(crate) mod throttles;
 mod times;

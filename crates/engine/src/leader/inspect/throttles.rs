@@ -4,13 +4,14 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::manage::throttles::{Reply, Request};
+use tanda_model::manage::throttles::{ReadOverriddenBuckets, Reply, Variant};
 use tanda_model::{
     AdminReply, BucketStats, Millis, ThrottleLimit, ThrottleNotFound, ThrottleStats,
     ThrottleSummary,
 };
 
 use super::Inspector;
+use super::throttle_backlog::ThrottleBacklog;
 use crate::leader::queue::throttled::BucketRef;
 use crate::throttle::availability::Availability;
 use crate::throttle::buckets::{Bucket, BucketKey};
@@ -25,6 +26,7 @@ use crate::throttle::values;
 #[derive(Debug, Default)]
 pub(crate) struct BucketWalk {
     name: String,
+    variant: Option<Variant>,
     top: usize,
     next: u32,
     active: u64,
@@ -45,24 +47,42 @@ const SLICE_BUCKETS: u32 = 4096;
 const SLICE_SHOWN: usize = 256;
 
 impl BucketWalk {
-    pub(crate) fn new(name: String, top: u32) -> Self {
+    pub(crate) fn new(name: String, variant: Option<Variant>, top: u32) -> Self {
         let top = usize::try_from(top).unwrap_or(TOP_MAX).min(TOP_MAX);
         Self {
             name,
+            variant,
             top,
             ..Self::default()
         }
+    }
+
+    pub(crate) fn reply(&self, stats: Result<ThrottleStats, ThrottleNotFound>) -> AdminReply {
+        match self.variant {
+            Some(_) => Reply::ShowThrottleVariant(stats).into(),
+            None => AdminReply::Throttle(stats),
+        }
+    }
+
+    fn throttle(&self, throttles: &Throttles) -> Option<u32> {
+        let variants = Variants::new(throttles, &self.name);
+        let Some(variant) = &self.variant else {
+            return variants.chosen();
+        };
+        let mut all = variants.declared();
+        Some(all.find(|(_, it)| variant.is(&it.key, it.counts))?.0)
     }
 }
 
 impl Inspector<'_> {
     /// Visits one slice of buckets; returns the reply when done.
     pub(crate) fn bucket_slice(&self, now: Millis, walk: &mut BucketWalk) -> Option<AdminReply> {
-        let declared = Variants::new(self.throttles, &walk.name).chosen();
+        let declared = walk.throttle(self.throttles);
         let found = declared.and_then(|at| Some((at, self.throttles.at(at)?)));
         let Some((at, throttle)) = found else {
-            return Some(AdminReply::Throttle(Err(ThrottleNotFound)));
+            return Some(walk.reply(Err(ThrottleNotFound)));
         };
+        let backlog = self.backlog_of(at);
         let end = self.throttles.buckets.end();
         let to = walk.next.saturating_add(SLICE_BUCKETS).min(end);
         for number in walk.next..to {
@@ -71,7 +91,8 @@ impl Inspector<'_> {
             };
             let mut limits = capacity.limits().iter();
             let active = limits.any(|limit| capacity.counted(*limit, now) > 0);
-            let waiting = self.waiting_for(number, bucket);
+            let beyond = backlog.beyond(capacity, bucket.key(), now);
+            let waiting = self.waiting_for(number, bucket).max(beyond);
             walk.active += u64::from(active);
             let next = capacity.next_available(self.next_amount(now, number).into(), now);
             walk.at_limit += u64::from(next != NextAvailable::Now);
@@ -99,7 +120,7 @@ impl Inspector<'_> {
                     throttle: at,
                     ..bucket.key()
                 };
-                walk.shown.push(self.stats_of_key(now, key, 1));
+                walk.shown.push(self.stats_of_key(now, key, 1, &backlog));
             }
         }
         if !walk.rest.is_empty() {
@@ -108,14 +129,21 @@ impl Inspector<'_> {
         let names = throttle.queues.keys().filter_map(|it| self.queues.get(*it));
         let mut queues: Vec<_> = names.map(|it| it.identity().name.to_string()).collect();
         queues.sort_unstable();
-        Some(AdminReply::Throttle(Ok(ThrottleStats {
+        let stats = ThrottleStats {
             summary: throttle.summary(throttle.subscribers),
             queues,
             active_buckets: walk.active,
             buckets_at_limit: walk.at_limit,
             waiting: walk.waiting,
             buckets: core::mem::take(&mut walk.shown),
-        })))
+        };
+        Some(walk.reply(Ok(stats)))
+    }
+
+    fn backlog_of(&self, throttle: u32) -> ThrottleBacklog<'_> {
+        let throttle = self.throttles.at(throttle).into_iter();
+        let queues = throttle.flat_map(|it| it.queues.keys());
+        ThrottleBacklog::of(queues.filter_map(|it| self.queues.get(*it)))
     }
 
     /// A bucket, if it is the throttle's own or the first overlapping one for a missing bucket.
@@ -147,7 +175,7 @@ impl Inspector<'_> {
             shared,
             values: &bytes,
         };
-        Ok(self.stats_of_key(now, key, 1))
+        Ok(self.stats_of_key(now, key, 1, &self.backlog_of(at)))
     }
 
     /// The amount that a bucket's next job needs, or 1 if that is unknown.
@@ -159,10 +187,17 @@ impl Inspector<'_> {
 
     /// The state of a bucket for a job of this amount.
     pub(crate) fn bucket_stats(&self, now: Millis, number: u32, amount: u32) -> BucketStats {
-        self.stats_of_key(now, self.throttles.buckets.at(number).key(), amount)
+        let key = self.throttles.buckets.at(number).key();
+        self.stats_of_key(now, key, amount, &ThrottleBacklog::default())
     }
 
-    fn stats_of_key(&self, now: Millis, key: BucketKey<'_>, amount: u32) -> BucketStats {
+    fn stats_of_key(
+        &self,
+        now: Millis,
+        key: BucketKey<'_>,
+        amount: u32,
+        backlog: &ThrottleBacklog<'_>,
+    ) -> BucketStats {
         let buckets = &self.throttles.buckets;
         let found = buckets.find(key).map(|number| (number, buckets.at(number)));
         let capacity = match found {
@@ -188,11 +223,12 @@ impl Inspector<'_> {
             history.release(rules, now, history.reserved());
             history.next_available(it.limits(), amount, now)
         });
+        let blocked = found.map_or(0, |(number, it)| self.waiting_for(number, it));
         BucketStats {
             shared: key.shared,
             values: values::texts(key.values),
             counted: counted.collect(),
-            waiting: found.map_or(0, |(number, it)| self.waiting_for(number, it)),
+            waiting: blocked.max(capacity.map_or(0, |it| backlog.beyond(it, key, now))),
             next_room_at: match next {
                 NextAvailable::At(at) => at,
                 NextAvailable::Now | NextAvailable::OnRelease => Millis(0),
@@ -252,19 +288,10 @@ impl Inspector<'_> {
         summaries
     }
 
-    pub(crate) fn on_throttles(&self, now: Millis, request: Request) -> Reply {
-        match request {
-            Request::ListThrottles(it) => {
-                Reply::ListThrottles(self.throttles_after(it.after.as_deref(), it.limit))
-            }
-            Request::ReadOverriddenBuckets(it) => {
-                let usage = it
-                    .buckets
-                    .iter()
-                    .map(|texts| overridden_usage(self.throttles, now, &it.throttle, texts));
-                Reply::ReadOverriddenBuckets(usage.map(Option::unwrap_or_default).collect())
-            }
-        }
+    pub(crate) fn overridden_buckets(&self, now: Millis, request: &ReadOverriddenBuckets) -> Reply {
+        let usage = (request.buckets.iter())
+            .map(|texts| overridden_usage(self.throttles, now, &request.throttle, texts));
+        Reply::ReadOverriddenBuckets(usage.map(Option::unwrap_or_default).collect())
     }
 }
 

@@ -11,6 +11,7 @@ use crate::leader::consumers::Consumers;
 use crate::leader::inspect::activity::job_types::JobTypes;
 use crate::leader::inspect::activity::jobs::Jobs;
 use crate::leader::queue::Queue;
+use crate::leader::queue::tenants::KeyPauses;
 use crate::leader::queue::tenants::ack_pattern::Acks;
 
 /// The leases that one report visits.
@@ -93,6 +94,18 @@ impl TimeReports<'_> {
     pub(super) fn reset(&mut self, reset_at: Millis) -> Option<QueueRows<u64>> {
         let counts = self.queue.placement().is_here() && !self.queue.is_dead_letter();
         counts.then(|| self.rows(vec![reset_at.until(self.now)], 1, false))?
+    }
+
+    pub(super) fn paused(&mut self, keys: &[String]) -> Option<QueueRows<String>> {
+        let pauses = KeyPauses(self.queue);
+        if pauses.count(self.spent) == 0 {
+            return None;
+        }
+        *self.spent += keys.len();
+        let paused = keys.iter().filter(|it| pauses.of(it).is_some());
+        let rows = Vec::from_iter(paused.cloned());
+        let count = rows.len();
+        self.rows(rows, count, false)
     }
 
     /// `None` if the queue has nothing to report.

@@ -138,6 +138,11 @@ impl<'a> WorkQueries<'a> {
                     is_in(&it.scope, of.queue).then(|| of.reset(reset_at))?
                 }))
             }
+            Request::SamplePausedTenants(it) => {
+                Reply::SamplePausedTenants(self.reports(it.from, |mut of| {
+                    is_in(&it.scope, of.queue).then(|| of.paused(&it.keys))?
+                }))
+            }
             Request::SampleNamedJobs(it) => {
                 let core = self.core;
                 Reply::SampleNamedJobs(self.reports(it.from, |of| {

@@ -1,17 +1,21 @@
 //! `GET /api/tanda/tenants`: the tenants of a virtual host that have or have had jobs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::extract::{Path, RawQuery};
 use tanda_api::times::{ListedTenant, TenantList};
-use tanda_model::manage::{
-    times::{QueueRows, TenantOrder, TenantRow},
-    work::{SampleResets, SampleTenants},
+use tanda_model::{
+    Feature,
+    manage::{
+        times::{QueueRows, TenantOrder, TenantRow},
+        work::{SamplePausedTenants, SampleResets, SampleTenants},
+    },
 };
 
 use crate::blocking;
+use crate::collections::CollectTree;
 use crate::http::auth::AuthContext;
-use crate::http::protocol::{Answer, Json, Parameter, Query, bad_query};
+use crate::http::protocol::{Answer, Json, Parameter, Problem, Query, bad_query};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
 use crate::http::views::{
@@ -87,6 +91,10 @@ async fn list(
     let mut tenants = blocking::run(move || merge(queues, order)).await?;
     let omitted = tenants.len().saturating_sub(limit) as u64;
     tenants.truncate(limit);
+    if Feature::TenantPauses.is_in(state.client.cluster_version()) {
+        let may_inspect = |queue: &str| auth.principal.can_inspect(&vhost, queue);
+        mark_paused(&lists, &mut tenants, may_inspect).await?;
+    }
     Ok(Json(TenantList {
         vhost,
         omitted,
@@ -94,6 +102,26 @@ async fn list(
         tenants,
         warnings,
     }))
+}
+
+async fn mark_paused(
+    lists: &QueueLists<'_>,
+    tenants: &mut [ListedTenant],
+    may_inspect: impl Fn(&str) -> bool,
+) -> Result<(), Problem> {
+    let keys = Vec::from_iter(tenants.iter().map(|it| it.key.clone()));
+    let request = |from| SamplePausedTenants {
+        from,
+        scope: lists.scope.clone(),
+        keys: keys.clone(),
+    };
+    let queues = lists.collect(request).await?.queues.into_iter();
+    let queues = queues.filter(|it| may_inspect(&it.name));
+    let paused: BTreeSet<_> = queues.flat_map(|it| it.rows).collect_tree();
+    for it in tenants {
+        it.paused = Some(paused.contains(&it.key));
+    }
+    Ok(())
 }
 
 /// Numbers of queues whose answers are partial.
@@ -142,6 +170,7 @@ fn merge(queues: Vec<QueueRows<TenantRow>>, order: TenantOrder) -> Vec<ListedTen
             failed: row.failed,
             partial_backlog: own.backlog < partial.backlog,
             partial_counts: own.counts < partial.counts,
+            paused: None,
         }
     });
     tenants.collect()

@@ -4,15 +4,16 @@
 use axum::extract::{Path, RawQuery};
 use tanda_api::throttle::{Bucket, LimitUsage, ScopedThrottle, ThrottleList, ThrottleState};
 use tanda_model::{
-    BucketStats, ThrottleName, ThrottleSummary, VhostInfo,
+    BucketStats, Feature, ThrottleName, ThrottleStats, ThrottleSummary, ThrottleUnit, VhostInfo,
     admin::admin_call,
-    manage::throttles::{ListThrottles, ReadOverriddenBuckets},
+    manage::throttles::{ListThrottles, ReadOverriddenBuckets, ShowThrottleVariant, Variant},
 };
 
+use crate::admin::Admin;
 use crate::definitions::overrides::limit_json;
 use crate::http::auth::AuthContext;
 use crate::http::peers::Missing;
-use crate::http::protocol::{Json, Problem, Query, no_vhost};
+use crate::http::protocol::{Json, Problem, Query, bad_query, no_vhost};
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
 use crate::http::views::overrides::VhostOverrides;
@@ -31,10 +32,20 @@ pub(super) fn routes(routes: &mut Routes) {
             "Show a throttle and its busiest buckets",
             show,
         )
-        .query(&[(
-            "vhost",
-            "The virtual host, if several have a throttle of this name",
-        )]);
+        .query(&[
+            (
+                "vhost",
+                "The virtual host, if several have a throttle of this name",
+            ),
+            (
+                "key",
+                "The key, if the declarations disagree, such as `header:to,fairness-key`",
+            ),
+            (
+                "counts",
+                "`deliveries` or `cost`, if they disagree. Without `key`, it selects no key",
+            ),
+        ]);
 }
 
 async fn list(
@@ -92,15 +103,12 @@ async fn show(
     };
     let query = Query::read(query.as_deref())?;
     let vhost = query.text("vhost").map(id_of).transpose()?;
-    let request = admin_call::ThrottleStats {
-        name: match auth.principal.bound_vhost().map(|it| it.id) {
-            None => ThrottleName { name: &name, vhost }.to_string(),
-            vhost => ThrottleName { name: &name, vhost }.exact(),
-        },
-        top_buckets: BUCKETS_MAX,
+    let requested = match auth.principal.bound_vhost().map(|it| it.id) {
+        None => ThrottleName { name: &name, vhost }.to_string(),
+        vhost => ThrottleName { name: &name, vhost }.exact(),
     };
     let mut missing = Missing::leaderless_groups(&state);
-    let stats = state.client.ask(request).await?.ok();
+    let stats = read(&state, requested, variant(&query)?).await?;
     let stats = stats.filter(|it| access.includes(&it.summary.name));
     let mut stats =
         stats.ok_or_else(|| Problem::not_found(format!("there is no throttle named {name:?}")))?;
@@ -119,6 +127,39 @@ async fn show(
     add_overrides(&state, stats.summary.name, vhosts, &mut throttle).await?;
     missing.extend(Missing::leaderless_groups(&state));
     Ok((missing, Json(throttle)))
+}
+
+fn variant(query: &Query<'_>) -> Result<Option<Variant>, Problem> {
+    let counts = match (query.text("counts"), query.text("key")) {
+        (None, None) => return Ok(None),
+        (None | Some("deliveries"), _) => ThrottleUnit::Deliveries,
+        (Some("cost"), _) => ThrottleUnit::Cost,
+        (Some(other), _) => {
+            let text = format!("counts is {other:?}; use deliveries or cost");
+            return Err(bad_query(text));
+        }
+    };
+    let key = query.text("key").unwrap_or_default().to_owned();
+    Ok(Some(Variant { key, counts }))
+}
+
+async fn read(
+    state: &ApiState,
+    name: String,
+    variant: Option<Variant>,
+) -> Result<Option<ThrottleStats>, Problem> {
+    let top_buckets = BUCKETS_MAX;
+    let Some(variant) = variant else {
+        let request = admin_call::ThrottleStats { name, top_buckets };
+        return Ok(state.client.ask(request).await?.ok());
+    };
+    (state.client).require(Feature::TenantPauses, "selecting a throttle by its key")?;
+    let request = ShowThrottleVariant {
+        name,
+        variant,
+        top_buckets,
+    };
+    Ok(state.client.ask(request).await?.ok())
 }
 
 async fn add_overrides(

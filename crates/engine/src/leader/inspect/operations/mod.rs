@@ -193,7 +193,7 @@ impl Operation {
             Work::Stats(_) => AdminReply::Stats(Err(QueueNotFound)),
             Work::List(_) => AdminReply::Queues(Vec::new()),
             Work::ListOf(_) => AdminReply::QueuesOf(Ok(Vec::new())),
-            Work::Buckets(_) => AdminReply::Throttle(Err(ThrottleNotFound)),
+            Work::Buckets(walk) => walk.reply(Err(ThrottleNotFound)),
         }
     }
 
