@@ -41,9 +41,6 @@ await broker.api("PATCH", "/api/tanda/queues/billing/settings", {
 await send("billing", "reminder", SCHEDULED, "--delay=1h");
 await send("billing", TYPE, INVOICES);
 await send("billing", "mail", MAILS);
-while ((await broker.api("GET", "/api/tanda/queues/billing/history")).samples.length < 2) {
-  // The history counts only the failures after its first sample.
-}
 await (await Client.open(broker, "billing")).consume(5, () => "fail");
 
 const ui = await Ui.open(browser, broker.url);
@@ -146,7 +143,7 @@ test("a hung job stands out, with the name and the address of its worker", async
   context.after(() => worker.kill("SIGKILL"));
   const name = `${hostname()}:${worker.pid}`;
   await ui.go("running");
-  await page.getByRole("row", { name: "pdf overdue" }).getByText(name).waitFor();
+  await page.getByRole("row", { name: "pdf overdue" }).getByRole("link", { name }).waitFor();
   await page.getByRole("row", { name: /pdf overdue .* 127\.0\.0\.1:\d+ 1 / }).waitFor();
   assert.doesNotMatch(await page.getByRole("row", { name: "video" }).innerText(), /overdue/);
   assert.deepEqual(await violations(page), []);

@@ -8278,6 +8278,7 @@ export interface components {
             refused: string[];
             refused_entries?: components["schemas"]["RefusedEntry"][];
             skipped: string[];
+            vhost_changes?: string[];
             warnings?: string[];
         };
         Job: {

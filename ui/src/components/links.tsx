@@ -1,7 +1,7 @@
 // Links to the pages of objects. A name is plain text if the account may not open its page.
 
 import type { ComponentChildren } from "preact";
-import { href, hrefWith } from "../state/route";
+import { type Filters, href, hrefWith } from "../state/route";
 import { account } from "../state/session";
 
 type Named = { vhost: string; name: string };
@@ -65,8 +65,10 @@ export function ConnectionLink(props: { name: string; client?: string | null; us
   return <Name to={mayOpen && href("connections", props.name)}>{props.client || props.name}</Name>;
 }
 
-export function ThrottleLink({ vhost, name }: { vhost?: string | null; name: string }) {
-  const to = vhost ? href("throttles", vhost, name) : href("throttles", name);
+/** `variant` selects one of several throttles with the name. */
+export function ThrottleLink(props: { vhost?: string | null; name: string; variant?: Filters }) {
+  const { vhost, name, variant } = props;
+  const to = hrefWith(vhost ? ["throttles", vhost, name] : ["throttles", name], variant);
   return <Name to={account().can_monitor && to}>{name}</Name>;
 }
 

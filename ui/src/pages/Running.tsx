@@ -68,6 +68,9 @@ function Name({ job }: { job: Job }) {
       </MessageLink>{" "}
       {job.overdue && <Overdue />}
       {job.job_type && <p class="muted small minor">{job.id}</p>}
+      <div class="narrow small">
+        <Worker job={job} />
+      </div>
     </>
   );
 }

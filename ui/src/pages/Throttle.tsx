@@ -6,13 +6,15 @@ import { Empty, Loaded } from "../components/status";
 import { type Column, Table } from "../components/Table";
 import { Badge, Bar, Count, Stat } from "../components/values";
 import * as format from "../format";
-import { hrefWith } from "../state/route";
+import { hrefWith, useFilters } from "../state/route";
 import { account } from "../state/session";
 import { OverrideTable, SetOverride } from "./ThrottleOverrides";
 import { keyText, limitText } from "./Throttles";
 
 export function Throttle({ vhost, name }: { vhost?: string; name: string }) {
-  const state = useApi("/api/tanda/throttles/{name}", { name }, { query: { vhost } });
+  const variant = useFilters();
+  const query = { vhost, key: variant.key, counts: variant.counts };
+  const state = useApi("/api/tanda/throttles/{name}", { name }, { query });
   const throttle = state.data?.throttle;
   const key = keyText(throttle?.key ?? []);
   const each = key && ` for each ${key === "tenant" ? "" : "value of "}${key}`;

@@ -19,6 +19,14 @@ export function keyText(parts: Schemas["KeyPart"][]): string {
   return parts.map(({ kind, name }) => `${noun(kind)} ${name}`.trim()).join(", ");
 }
 
+/** Declarations that disagree on the key or the unit are separate throttles with one name. */
+function variantOf(throttle: Schemas["ScopedThrottle"], all: Schemas["ScopedThrottle"][]) {
+  const { vhost, name, key, counts } = throttle;
+  if (all.filter((it) => it.vhost === vhost && it.name === name).length < 2) return undefined;
+  const parts = key.map((it) => it.kind.replace("_", "-") + (it.name && `:${it.name}`));
+  return { key: parts.join(","), counts };
+}
+
 export function Throttles() {
   const { cursor, pager } = useCursor();
   const list = useApi("/api/tanda/throttles", {}, { query: { cursor }, everyMs: 5000 });
@@ -32,11 +40,17 @@ export function Throttles() {
           {({ throttles }) => (
             <Table
               rows={throttles}
-              rowKey={(it) => JSON.stringify([it.vhost, it.name])}
+              rowKey={(it) => JSON.stringify([it.vhost, it.name, it.key, it.counts])}
               columns={[
                 {
                   label: "Name",
-                  cell: (it) => <ThrottleLink vhost={it.vhost} name={it.name} />,
+                  cell: (it) => (
+                    <ThrottleLink
+                      vhost={it.vhost}
+                      name={it.name}
+                      variant={variantOf(it, throttles)}
+                    />
+                  ),
                 },
                 { label: "Virtual host", cell: (it) => it.vhost ?? "all" },
                 { label: "Limits", cell: (it) => it.limits.map(limitText).join(", ") },

@@ -7,6 +7,7 @@ import { QueueLink, TenantLink } from "../../components/links";
 import { Search } from "../../components/paging";
 import { Empty, Loaded } from "../../components/status";
 import { Table } from "../../components/Table";
+import { Link } from "../../components/values";
 import * as format from "../../format";
 import { scope } from "../../state/preferences";
 import { setFilters, useFilters } from "../../state/route";
@@ -65,6 +66,9 @@ function Description({ event }: { event: Event }) {
             {": "}
           </>
         )}
+        {!queue &&
+          vhost &&
+          tenant && ["tenant ", <Link key="" to={["tenants", vhost, tenant]} />, ": "]}
         {withoutCode(summary)}
         {actor && <span class="muted"> · by {actor}</span>}
       </p>

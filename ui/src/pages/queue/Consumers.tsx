@@ -1,10 +1,11 @@
 import type { Schemas } from "../../api/client";
 import { useApi } from "../../api/polling";
+import { LowerBound } from "../../components/LowerBound";
 import { Card } from "../../components/layout";
 import { ConnectionLink, ConsumerLink } from "../../components/links";
 import { Empty, Loaded } from "../../components/status";
 import { Table } from "../../components/Table";
-import { Badge, Count, type Tone } from "../../components/values";
+import { Badge, type Tone } from "../../components/values";
 import * as format from "../../format";
 import { isClusterNode } from "../scope";
 import type { QueueId } from "./Queue";
@@ -72,7 +73,12 @@ export function ConsumerTable({ consumers }: { consumers: Consumer[] }) {
         {
           label: "In flight",
           numeric: true,
-          cell: (it) => <Count value={it.messages_unacknowledged} />,
+          cell: (it) => (
+            <LowerBound
+              value={it.messages_unacknowledged}
+              isPartial={it.unacknowledged_is_partial}
+            />
+          ),
         },
         {
           label: "Prefetch",

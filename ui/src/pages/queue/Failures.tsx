@@ -5,11 +5,10 @@ import { type Axis, Chart, type Series, type Timeline } from "../../components/C
 import { Card } from "../../components/layout";
 import { Stat, type Tone } from "../../components/values";
 import * as format from "../../format";
-import { riseOf } from "./history";
+import { RECENT_MS, riseOf, totalText } from "./history";
 
 type Sample = Schemas["QueueHistorySample"];
 
-const RECENT_MS = 5 * 60_000;
 /** A few failures are normal. */
 const WARNING_SHARE = 0.1;
 const CRITICAL_SHARE = 0.5;
@@ -22,7 +21,7 @@ const attempts = (label: string, color: string, count: typeof failed): Series<Sa
   label,
   color,
   value: (it) => count(it)?.rate,
-  summary: (samples) => `${format.count(riseOf(samples, count))} total`,
+  summary: (samples) => totalText(samples, count),
 });
 
 const ATTEMPTS = [attempts("Failed", "rose", failed), attempts("Completed", "green", completed)];
@@ -48,8 +47,8 @@ export function FailureStat({ samples }: { samples: Sample[] }) {
   const last = samples.at(-1);
   const recent = samples.filter((it) => it.failures && it.at_ms >= (last?.at_ms ?? 0) - RECENT_MS);
   const spanMs = (recent.at(-1)?.at_ms ?? 0) - (recent[0]?.at_ms ?? 0);
-  const failures = riseOf(recent, failed);
-  const all = failures + riseOf(recent, completed);
+  const failures = riseOf(recent, failed) ?? 0;
+  const all = failures + (riseOf(recent, completed) ?? 0);
   const span = spanMs > RECENT_MS * 0.9 ? "about 5 min" : format.duration(spanMs);
   const notes = [
     spanMs > 0 ? `${format.count(failures)} of ${format.count(all)} in ${span}` : "not counted yet",

@@ -5,7 +5,7 @@ import { Chart, type Series, type Timeline } from "../../components/Chart";
 import { Card } from "../../components/layout";
 import { Facts } from "../../components/values";
 import * as format from "../../format";
-import { riseOf } from "./history";
+import { totalText } from "./history";
 
 type Sample = Schemas["QueueHistorySample"];
 
@@ -13,7 +13,7 @@ const outcome = (label: string, color: string, key: keyof Schemas["Outcomes"]): 
   label,
   color,
   value: (it) => it.outcomes?.[key].rate,
-  summary: (samples) => `${format.count(riseOf(samples, (it) => it.outcomes?.[key]))} total`,
+  summary: (samples) => totalText(samples, (it) => it.outcomes?.[key]),
 });
 
 const OUTCOMES = [

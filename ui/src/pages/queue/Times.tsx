@@ -30,7 +30,7 @@ export function TimeStats(props: { times?: Times; period: Period; first: Compone
           const median = count > 0 ? `median ${format.percentile(p50_ms)} · ` : "";
           return (
             <Stat key={field} label={label} value={format.percentile(p95_ms)}>
-              {median + format.plural(count, "job")}
+              {times ? median + format.plural(count, "job") : "–"}
             </Stat>
           );
         })}

@@ -15,6 +15,7 @@ const WAITS: Series<Sample>[] = [
     value: (it) => it.mean_wait_ms,
     summary: (samples) => {
       const means = samples.flatMap((it) => it.mean_wait_ms ?? []);
+      if (samples.length < 2) return "not counted yet";
       return means.length > 0 ? `up to ${format.duration(Math.max(...means))}` : "no job started";
     },
   },

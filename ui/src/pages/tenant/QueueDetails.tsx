@@ -10,18 +10,20 @@ import { FindingNotice } from "../queue/Findings";
 import { PauseOrResume } from "../queue/Pause";
 import { RedriveTenant } from "./DeadLetters";
 
-type Props = { vhost: string; tenant: string; row: Schemas["TenantQueue"] };
+type Props = { report: Schemas["Tenant"]; row: Schemas["TenantQueue"] };
 
-export function QueueDetails({ vhost, tenant, row }: Props) {
+export function QueueDetails({ report: { vhost, key: tenant, pause }, row }: Props) {
   const queue = { vhost, name: row.name };
   const tab = (name: string) =>
     hrefWith(["queues", vhost, row.name, name], { fairness_key: tenant });
-  const isStopped = row.controls?.pause || row.controls?.cooldown;
+  const isStopped = Boolean(row.controls?.pause || row.controls?.cooldown);
+  // No queue can end a pause of the whole virtual host.
+  const mayPause = row.may_configure && !pause && (isStopped || !row.automatic_dead_letter_queue);
   const hasMessages = row.waiting + row.in_flight + row.dead_letters > 0;
   const actions = (
     <>
       {row.may_read && hasMessages && <a href={tab("messages")}>Browse</a>}
-      {row.may_configure && isStopped && <PauseOrResume queue={queue} tenant={tenant} isPaused />}
+      {mayPause && <PauseOrResume queue={queue} tenant={tenant} isPaused={isStopped} />}
       {row.may_read && row.dead_letters > 0 && <RedriveTenant queue={queue} tenant={tenant} />}
     </>
   );

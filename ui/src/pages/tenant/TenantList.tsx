@@ -2,10 +2,11 @@
 
 import type { Schemas } from "../../api/client";
 import { useApi } from "../../api/polling";
+import { LowerBound } from "../../components/LowerBound";
 import { Card, Page } from "../../components/layout";
 import { Empty, Loaded, Warnings } from "../../components/status";
 import { type Column, Table } from "../../components/Table";
-import { Count, Link } from "../../components/values";
+import { Badge, Link } from "../../components/values";
 import * as format from "../../format";
 import { setFilters, useFilters } from "../../state/route";
 import { TenantSearch, useVhosts } from "./TenantSearch";
@@ -75,7 +76,12 @@ function columnsOf(vhost: string): Column<Tenant>[] {
   return [
     {
       label: "Tenant",
-      cell: ({ key }) => (key ? <Link to={["tenants", vhost, key]} /> : <em>no tenant</em>),
+      cell: ({ key, paused }) => (
+        <>
+          {key ? <Link to={["tenants", vhost, key]} /> : <em>no tenant</em>}{" "}
+          {paused && <Badge tone="warning">paused</Badge>}
+        </>
+      ),
     },
     count("Backlog", "waiting", "backlog"),
     count("In flight", "in_flight"),
@@ -97,10 +103,7 @@ function columnsOf(vhost: string): Column<Tenant>[] {
 }
 
 function TenantCount({ tenant, field }: { tenant: Tenant; field: CountField }) {
-  const value = tenant[field];
   const countsDeliveries = field === "completed" || field === "failed";
   const isPartial = countsDeliveries ? tenant.partial_counts : tenant.partial_backlog;
-  if (!isPartial) return <Count value={value} />;
-  if (value > 0) return <span title="At least this many">{format.count(value)}+</span>;
-  return <span title="Unknown">–</span>;
+  return <LowerBound value={tenant[field]} isPartial={isPartial} />;
 }

@@ -2,6 +2,7 @@
 
 import type { Schemas } from "../../api/client";
 import { useApi } from "../../api/polling";
+import { LowerBound } from "../../components/LowerBound";
 import { Card, Page } from "../../components/layout";
 import { queueHref } from "../../components/links";
 import { Empty, Loaded } from "../../components/status";
@@ -13,6 +14,7 @@ import { sum } from "./controls";
 import { JobSearch } from "./JobSearch";
 import { MissingQueues } from "./MissingQueues";
 import { QueueDetails } from "./QueueDetails";
+import { PausedInVhost, PauseInVhost } from "./VhostPause";
 import { Waits } from "./Waits";
 
 type Report = Schemas["Tenant"];
@@ -33,7 +35,12 @@ export function TenantReport({ vhost, name }: { vhost: string; name: string }) {
   const path = "/api/tanda/vhosts/{vhost}/tenants/{key}";
   const report = useApi(path, { vhost, key: name }, { everyMs: 4000 });
   return (
-    <Page title={name} parent={["Tenants", "tenants"]} subtitle={`Virtual host ${vhost}`}>
+    <Page
+      title={name}
+      parent={["Tenants", "tenants"]}
+      subtitle={`Virtual host ${vhost}`}
+      actions={report.data?.may_pause && <PauseInVhost report={report.data} />}
+    >
       <Loaded from={report}>{(data) => <Contents report={data} />}</Loaded>
     </Page>
   );
@@ -42,18 +49,24 @@ export function TenantReport({ vhost, name }: { vhost: string; name: string }) {
 function Contents({ report }: { report: Report }) {
   const { vhost, key, queues } = report;
   const used = queues.filter(isUsed).sort((a, b) => b.dead_letters - a.dead_letters);
+  const total = (field: (typeof COUNTS)[number][1]) => {
+    const value = sum(used.map((it) => it[field]));
+    const isPartial = report.unavailable_queues.length > 0;
+    return isPartial ? <LowerBound value={value} isPartial /> : format.count(value);
+  };
   return (
     <>
       <MissingQueues names={report.unavailable_queues} cause="these queues are unavailable" />
+      {report.pause && <PausedInVhost pause={report.pause} />}
       <div class="card stats">
         {COUNTS.map(([label, field]) => (
-          <Stat key={field} label={label} value={format.count(sum(used.map((it) => it[field])))} />
+          <Stat key={field} label={label} value={total(field)} />
         ))}
       </div>
       <Waits vhost={vhost} tenant={key} />
       <JobSearch vhost={vhost} tenant={key} />
       {used.slice(0, DETAILS_MAX).map((it) => (
-        <QueueDetails key={it.name} vhost={vhost} tenant={key} row={it} />
+        <QueueDetails key={it.name} report={report} row={it} />
       ))}
       {report.throttle_limits.length > 0 && (
         <Card title="Throttle overrides" flush>

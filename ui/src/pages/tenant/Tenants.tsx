@@ -22,7 +22,7 @@ const FAILING_MIN = 3;
 export function Tenants({ queue }: { queue: QueueId }) {
   const path = "/api/tanda/vhosts/{vhost}/queues/{name}/stats";
   const stats = useApi(path, queue, { query: { top: TOP } });
-  const controls = useControls(queue).data;
+  const { data: controls, error } = useControls(queue);
   const workerShare = useWorkerShares(controls);
   const means = useMeans(stats.data);
   // The statistics can lack a tenant that is stopped, or whose messages are all in flight.
@@ -35,7 +35,7 @@ export function Tenants({ queue }: { queue: QueueId }) {
   const omitted = stats.data?.fairness_keys_omitted ?? 0;
   return (
     <Card title="Tenants" aside={omitted > 0 && <Others queue={queue} count={omitted} />} flush>
-      <Loaded from={stats}>
+      <Loaded from={{ data: controls && stats.data, error: stats.error ?? error }}>
         {(data) => (
           <Table
             rows={keys.some(Boolean) ? keys.map((key) => summaryOf(key, data, controls)) : []}
@@ -103,7 +103,12 @@ function columnsOf(
     },
     ...shareColumns(stats, workerShare),
     { label: "In flight", numeric: true, minor: true, cell: inFlightText },
-    { label: "Rate", numeric: true, minor: true, cell: (it) => format.rate(it.deliveryRate) },
+    {
+      label: "Rate",
+      numeric: true,
+      minor: true,
+      cell: (it) => (it.isCounted ? format.rate(it.deliveryRate) : "–"),
+    },
     {
       label: "Failures",
       numeric: true,
@@ -165,7 +170,7 @@ function shareColumns(
 }
 
 export function shareText(share?: number | null): string {
-  return share == null ? "–" : format.percent(share);
+  return share == null || Number.isNaN(share) ? "–" : format.percent(share);
 }
 
 export function Failing({ tenant }: { tenant: Summary }) {

@@ -25,6 +25,8 @@ export function summaryOf(key: string, stats: Schemas["Stats"], controls?: Schem
     dueShare: entries[0]?.due_share ?? (control?.pause || control?.cooldown ? 0 : undefined),
     sharesTime: stats.fairness === "time",
     sharesCost: stats.fairness === "cost",
+    /** A queue with many busy keys does not count the deliveries of all. */
+    isCounted: !entries[0] || entries[0].received_share != null || entries[0].delivered > 0,
     deliveryRate: entries[0]?.delivery_rate ?? 0,
     control,
   };
