@@ -28,7 +28,7 @@ RULES = [
     ("get", "vhosts|(operator-)?policies|parameters", MANAGEMENT),
     (ALL, "policies|global-parameters", POLICYMAKER),
     (ALL, "vhosts|operator-policies|parameters|cluster|feature-flags|auth", ADMINISTRATOR),
-    (ALL, "(vhost|user|key)-limits", ADMINISTRATOR),
+    (ALL, "(vhost|user|key)-limits|quotas", ADMINISTRATOR),
     ("get", "connection-losses", ADMINISTRATOR),
     ("delete", "connections/username", ADMINISTRATOR),
     (ALL, "queues|exchanges|bindings|store|connections|channels|consumers|reports", MANAGEMENT),

@@ -146,6 +146,9 @@ pub struct ImportReport {
     /// The document's queues that drop their failed jobs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// A sentence for each virtual host whose objects are imported into another.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub vhost_changes: Vec<String>,
     /// Only in a dry run: the messages that the import's policies would remove.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub losses: Option<Vec<Loss>>,

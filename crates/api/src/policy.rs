@@ -81,6 +81,18 @@ pub struct PolicyDryRun {
     /// The first 100 visible queues that have the policy before or after the change, by name.
     pub queues: Vec<AffectedQueue>,
     pub queue_count: usize,
+    /// The same for exchanges.
+    pub exchanges: Vec<AffectedExchange>,
+    pub exchange_count: usize,
+}
+
+/// An exchange with its policies.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct AffectedExchange {
+    pub name: String,
+    pub policy_before: Option<String>,
+    pub policy_after: Option<String>,
 }
 
 /// A queue with its policies of the kind that a dry run changes.

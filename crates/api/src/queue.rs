@@ -38,6 +38,10 @@ pub struct Details {
     pub parent: Option<String>,
     pub config: Config,
     pub counts: Counts,
+    /// The present end of the queue. As `before`, it keeps a purge, removal or redrive from the
+    /// jobs that arrive later.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tail: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ledger: Option<crate::ledger::Ledger>,
     /// Absent while the queue is being moved.

@@ -30,6 +30,14 @@ pub struct PutLimit {
     pub value: Field<i64>,
 }
 
+/// The body of `PATCH /api/tanda/quotas/{kind}/{name}`, which changes all these limits or none.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct PatchQuota {
+    /// The new limits by name; `null` removes one.
+    pub limits: BTreeMap<String, Option<serde_json::Number>>,
+}
+
 string_enum! {
     /// What a quota applies to.
     SubjectKind { Vhost, User, Key }

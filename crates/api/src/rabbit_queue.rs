@@ -155,6 +155,10 @@ pub struct Queue {
     /// Only for a single queue.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumer_details: Option<Vec<Consumer>>,
+    /// The present end of the queue. As `before`, it keeps a purge, removal or redrive from the
+    /// jobs that arrive later. Only for a single queue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tail: Option<String>,
     /// The nodes that this answer does not cover; absent if it covers all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_nodes: Vec<MissingNode>,

@@ -12,6 +12,9 @@ pub struct Start {
     pub filter: Filter,
     /// The most messages to move.
     pub count: Option<u64>,
+    /// The `tail` of the queue or of a dry run. The jobs that arrived later stay.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub before: Option<String>,
     /// The most messages to move per second.
     pub rate: Option<u32>,
     /// Counts what would move, and moves nothing.
@@ -55,6 +58,9 @@ pub struct Job {
     pub dry_run: bool,
     /// The messages in the queue when the job started.
     pub total: u64,
+    /// For a dry run, the end of the queue at its start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tail: Option<String>,
     /// The messages compared with the filter so far.
     pub examined: u64,
     pub matched: u64,

@@ -18,6 +18,9 @@ pub struct StartRemoval {
     pub filter: Filter,
     /// The most messages to remove.
     pub count: Option<u64>,
+    /// The `tail` of the queue or of a dry run. The jobs that arrived later stay.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub before: Option<String>,
     /// The most messages to remove per second.
     pub rate: Option<u32>,
     /// Counts what would be removed, and removes nothing.
@@ -57,6 +60,9 @@ pub struct Removal {
     pub dry_run: bool,
     /// The messages in the queue when the job started.
     pub total: u64,
+    /// For a dry run, the end of the queue at its start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tail: Option<String>,
     /// The messages compared with the filter so far.
     pub examined: u64,
     pub matched: u64,
@@ -81,6 +87,7 @@ impl From<Job> for Removal {
             state: job.state,
             dry_run: job.dry_run,
             total: job.total,
+            tail: job.tail,
             examined: job.examined,
             matched: job.matched,
             removed: job.moved,

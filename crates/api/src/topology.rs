@@ -60,6 +60,20 @@ pub struct Exchange {
     /// Absent in definitions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unroutable: Option<Unroutable>,
+    /// Only for a single exchange, with `dependents=true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dependents: Option<Dependents>,
+}
+
+/// The objects that use an exchange for dead letters, or as their alternate exchange.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Dependents {
+    pub queues: Vec<String>,
+    pub exchanges: Vec<String>,
+    pub policies: Vec<String>,
+    /// Further objects, which the client may not see.
+    pub hidden: u64,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]

@@ -91,6 +91,9 @@ async fn import(args: ImportArgs, mut target: Target) -> Result<(), Failure> {
         }
         Ok(())
     })?;
+    if args.dry_run {
+        note_all("warning", &report.vhost_changes);
+    }
     note_all("skipped", &report.skipped);
     note_all("warning", &report.warnings);
     note_all("refused", &report.rejected);

@@ -1,11 +1,14 @@
 //! `tanda quota`: limits what a virtual host, a user or an API key may use.
 
+use std::collections::BTreeMap;
+
 use clap::{Args, Subcommand};
+use hyper::Method;
 use serde_json::{Value, json};
 use tanda_api::quota::Quota;
 
 use crate::{
-    connect::{HttpClient, Target, decode, segment},
+    connect::{Target, decode, segment},
     failure::Failure,
     output::{Listing, Selection, cells, done},
 };
@@ -90,11 +93,13 @@ pub(crate) async fn run(command: QuotaCommand, target: Target) -> Result<(), Fai
         }
     };
     let (api, kind) = (target.http()?, subject.kind.to_ascii_lowercase());
-    let name = segment(&subject.name);
-    change(&api, &format!("/api/{kind}-limits/{name}"), changes).await?;
-    let quota = api
-        .read(&format!("/api/tanda/quotas/{kind}/{name}"))
-        .await?;
+    let path = format!("/api/tanda/quotas/{kind}/{}", segment(&subject.name));
+    let quota = if changes.is_empty() {
+        api.read(&path).await?
+    } else {
+        let body = json!({ "limits": BTreeMap::from_iter(changes) });
+        api.call(Method::PATCH, &path, Some(&body)).await?
+    };
     if target.json {
         return done(true, &quota, "");
     }
@@ -122,17 +127,6 @@ impl SetArgs {
             .map(|(name, value)| (name.to_owned(), value))
             .collect())
     }
-}
-
-async fn change(api: &HttpClient, path: &str, changes: Vec<Change>) -> Result<(), Failure> {
-    for (limit, value) in changes {
-        let path = format!("{path}/{limit}");
-        match value {
-            Some(value) => api.put(&path, &json!({ "value": value })).await?,
-            None => api.delete(&path).await?,
-        };
-    }
-    Ok(())
 }
 
 async fn list(selection: Selection, target: Target) -> Result<(), Failure> {

@@ -2,7 +2,7 @@
 
 use hyper::{Method, StatusCode};
 use serde_json::Value;
-use tanda_api::policy::PolicyDryRun;
+use tanda_api::{definitions::ImportReport, policy::PolicyDryRun};
 use tanda_text::counted;
 
 use crate::{
@@ -28,19 +28,22 @@ pub(crate) struct Precheck<'a> {
 
 impl Precheck<'_> {
     /// Lists the jobs that the change could discard, and then needs a confirmation. So does a
-    /// change that cannot be checked.
+    /// change that cannot be checked. On a terminal, so does an import into another virtual host.
     pub(crate) async fn confirm(self, confirm: ConfirmArgs) -> Result<PolicyDryRun, Failure> {
-        let found = self.run().await;
+        let answer = self.run().await;
+        let import = answer.as_ref().ok().and_then(|it| decode(it).ok());
+        let ImportReport { vhost_changes, .. } = import.unwrap_or_default();
+        let found = answer.map(|it| decode(&it).unwrap_or_default());
         let warnings = match &found {
             Ok(found) => warnings(found),
             Err(failure) => vec![format!(
                 "cannot check whether the change discards jobs: {failure}"
             )],
         };
-        for warning in &warnings {
+        for warning in vhost_changes.iter().chain(&warnings) {
             note(format_args!("warning: {warning}"));
         }
-        if !warnings.is_empty() {
+        if !warnings.is_empty() || !vhost_changes.is_empty() && confirm.is_interactive() {
             confirm.ask(&self.action, "Apply the change?")?;
         }
         Ok(found.unwrap_or_default())
@@ -48,7 +51,7 @@ impl Precheck<'_> {
 
     /// Finds nothing if the broker will refuse the change too. An import's report has the field
     /// `losses` as well, even if it refuses some entries.
-    async fn run(&self) -> Result<PolicyDryRun, Failure> {
+    async fn run(&self) -> Result<Value, Failure> {
         let (status, body) = self
             .api
             .fetch(Method::POST, &self.path, Some(self.body))

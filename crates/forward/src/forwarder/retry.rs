@@ -216,7 +216,9 @@ const fn is_read(request: &manage::Request) -> bool {
         manage::Request::Messages(messages::Request::RemovalStep(it)) => it.dry_run,
         manage::Request::Messages(messages::Request::ForgettingStep(it)) => it.step.dry_run,
         manage::Request::Messages(messages::Request::ForcedStep(it)) => it.step.dry_run,
-        manage::Request::Messages(messages::Request::ForgettingPurge(_)) => false,
+        manage::Request::Messages(
+            messages::Request::ForgettingPurge(_) | messages::Request::BoundedPurge(_),
+        ) => false,
         manage::Request::Messages(messages::Request::ShowOutcome(_)) => true,
         manage::Request::Messages(messages::Request::ForgetTenant(it)) => it.dry_run,
         manage::Request::Schedules(it) => it.is_read(),

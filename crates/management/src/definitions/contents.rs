@@ -51,7 +51,7 @@ impl Contents {
     }
 }
 
-async fn queues(
+pub(super) async fn queues(
     client: &LocalClient,
     vhosts: &[VhostInfo],
 ) -> Result<ByVhost<NamedQueue<QueueDefinition>>, ClientError> {

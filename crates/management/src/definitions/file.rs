@@ -14,7 +14,7 @@ use super::{Broker, Definitions, Refusal, dry_run::DryRun, load, read, target::u
 pub struct DefinitionsCheck {
     /// Entries that would fail, each with the reason.
     pub refused: Vec<String>,
-    /// Entries and settings that would be left out, each with the reason.
+    /// Entries and settings that would be left out or change their virtual host.
     pub skipped: Vec<String>,
 }
 
@@ -50,7 +50,7 @@ pub fn check_definitions(config: &Config) -> Result<DefinitionsCheck, String> {
         .map_err(unanswered)?;
     Ok(DefinitionsCheck {
         refused: report.refused.lines(),
-        skipped: report.skipped.lines(),
+        skipped: [report.skipped.lines(), report.vhost_changes].concat(),
     })
 }
 
@@ -64,6 +64,9 @@ pub async fn load_file(path: &Path, config: &Config, broker: Broker<'_>) -> Resu
     let definitions = read_file(path)?.for_broker(config);
     let replaced = replaced_user(&definitions, config);
     let report = load(definitions, broker).await.map_err(unanswered)?;
+    for change in &report.vhost_changes {
+        tracing::warn!("load_definitions: {change}");
+    }
     for skipped in report.skipped.lines() {
         tracing::warn!("load_definitions: skipped: {skipped}");
     }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
-use tanda_api::policy::Parameter;
+use serde_json::{Number, Value, json};
+use tanda_api::{policy::Parameter, quota::PatchQuota};
 use tanda_model::{Quota, Resource};
 
 use super::report::quote;
@@ -50,6 +50,23 @@ pub(crate) fn read(limits: &Value) -> Result<Changes, String> {
             Err("limits must be an object, such as {\"max-connections\": 100}".to_owned())
         }
     }
+}
+
+/// # Errors
+/// If a name is unknown or a value is not a count. Only RabbitMQ's formats accept -1 for no limit.
+pub(crate) fn read_patch(patch: PatchQuota) -> Result<Changes, String> {
+    let change = |(name, value): (String, Option<Number>)| {
+        let count = |value: Number| {
+            value.as_i64().filter(|it| *it >= 0).ok_or_else(|| {
+                format!(
+                    "the limit {name} is {value}; use a whole number from 0 to {}",
+                    i64::MAX
+                )
+            })
+        };
+        Ok((resource(&name)?, value.map(count).transpose()?))
+    };
+    patch.limits.into_iter().map(change).collect()
 }
 
 pub(crate) fn to_json(quota: &Quota) -> BTreeMap<String, i64> {

@@ -11,6 +11,7 @@ pub(crate) mod apply;
 mod change;
 mod configured;
 mod contents;
+pub(crate) mod dependents;
 mod document;
 mod dry_run;
 pub(crate) mod entry;

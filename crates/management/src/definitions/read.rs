@@ -2,6 +2,8 @@
 
 mod objects;
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 use tanda_api::definitions::entry_label;
 use tanda_model::{Destination, PolicyKind, Subject, manage::quotas::ChangeQuota};
@@ -86,6 +88,7 @@ pub(crate) fn read_with(
         vhost,
         has_list: false,
         entry_count: 0,
+        origins: BTreeSet::new(),
         limits: Vec::new(),
         failed: FailedEntries::default(),
         report: Report::default(),
@@ -126,6 +129,7 @@ pub(crate) fn read_with(
             .extend(reader.list(list, |it| objects::policy(it, kind))?);
     }
     definitions.vhosts.extend(reader.own_vhost());
+    reader.report_origins()?;
     reader.other_keys()?;
     Ok(Definitions {
         limits: reader.limits,
@@ -150,6 +154,8 @@ struct Reader<'a> {
     is_exact: bool,
     has_list: bool,
     entry_count: usize,
+    /// The other virtual hosts whose objects go into the target.
+    origins: BTreeSet<String>,
     /// The limits from the entries of all lists.
     limits: Vec<Item<ChangeQuota>>,
     failed: FailedEntries,
@@ -338,8 +344,7 @@ impl Reader<'_> {
                 self.report.refused.add(&label, reason);
                 return None;
             }
-            let reason = format!("its own virtual host {} is ignored", quote(&own));
-            self.report.skipped.add(&label, reason);
+            self.origins.insert(own);
         }
         Some((label, entry))
     }
@@ -383,22 +388,29 @@ impl Reader<'_> {
         Some(Item { label, value })
     }
 
-    /// Reports the remaining top-level keys.
-    fn other_keys(&mut self) -> Result<(), String> {
+    /// Reports objects that go into another virtual host than they were exported from.
+    fn report_origins(&mut self) -> Result<(), String> {
+        let target = self.vhost.unwrap_or("/");
         let origin = self.header.get("original_vhost_name");
-        let origin = origin.and_then(Value::as_str).filter(|name| *name != "/");
-        if let (Some(origin), None) = (origin, self.vhost) {
+        let origin = origin.and_then(Value::as_str).filter(|it| *it != target);
+        if let (Some(origin), None, true) = (origin, self.vhost, self.is_exact) {
             let origin = quote(origin);
-            if self.is_exact {
-                return Err(format!(
-                    "the document was exported from virtual host {origin}; pass --vhost"
-                ));
-            }
-            self.report.skipped.push(format_args!(
-                "the document was exported from virtual host {origin} and is imported into \
-                 \"/\"; `tanda definitions import --vhost` chooses another"
+            return Err(format!(
+                "the document was exported from virtual host {origin}; pass --vhost"
             ));
         }
+        self.origins
+            .extend(origin.filter(|_| !self.is_exact).map(str::to_owned));
+        let changes = self.origins.iter().take(MESSAGES_MAX).map(|it| {
+            let (origin, target) = (quote(it), quote(target));
+            format!("the objects of virtual host {origin} are imported into {target}")
+        });
+        self.report.vhost_changes = changes.collect();
+        Ok(())
+    }
+
+    /// Reports the remaining top-level keys.
+    fn other_keys(&mut self) -> Result<(), String> {
         let unknown = std::mem::take(&mut self.document);
         let known = "the lists are vhosts, users, permissions, topic_permissions, \
                      global_parameters, parameters, policies, exchanges, queues, bindings, \

@@ -20,6 +20,8 @@ pub(crate) struct Report {
     pub(crate) refused: Messages,
     /// Entries and fields that are left out on purpose.
     pub(super) skipped: Messages,
+    /// The virtual hosts whose objects are imported into another.
+    pub(super) vhost_changes: Vec<String>,
     /// The queues that drop their failed jobs.
     pub(crate) warnings: Vec<String>,
     /// Access that the document meant to replace but that is still in force. This fails startup.
@@ -40,6 +42,7 @@ impl Report {
             refused_entries: self.refused.entries.clone(),
             skipped: self.skipped.lines(),
             warnings: self.warnings.clone(),
+            vhost_changes: self.vhost_changes.clone(),
             losses: None,
             error: None,
             reason: None,

@@ -456,8 +456,11 @@ fn an_import_into_one_virtual_host_changes_no_users() {
     });
     let report = import_into(&mut broker, &document, Some("v"));
     assert_eq!(json!(report.imported), json!({"queues": 2}));
-    let expected = ["users \"a\"", "its own virtual host \"/\" is ignored"];
-    assert_says(&report.skipped.lines(), &expected);
+    assert_says(&report.skipped.lines(), &["users \"a\""]);
+    assert_says(
+        &report.vhost_changes,
+        &["host \"/\" are imported into \"v\""],
+    );
 }
 
 #[test]

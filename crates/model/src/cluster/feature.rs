@@ -49,6 +49,8 @@ features! {
     CancelNotices since 7,
     /// Reports and links, their settings, and the grant `track`.
     Reports since 7,
+    /// The request `BoundedPurge`.
+    BoundedPurges since 7,
 }
 
 impl Feature {

@@ -377,6 +377,7 @@ impl AdminRequest {
                     | manage::messages::Request::ForcedStep(ForcedStep { step, .. }),
                 ) => return Some(QueueKey::Id(step.queue)),
                 Messages(manage::messages::Request::ForgettingPurge(it)) => (it.vhost, &it.name),
+                Messages(manage::messages::Request::BoundedPurge(it)) => (it.vhost, &it.name),
                 Messages(manage::messages::Request::ShowOutcome(it)) => (it.vhost, &it.name),
                 Messages(manage::messages::Request::ForgetTenant(it)) => (it.vhost, &it.name),
                 manage::Request::Schedules(it) => it.queue(),

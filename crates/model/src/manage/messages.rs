@@ -78,6 +78,19 @@ family! {
         /// Only counts.
         dry_run: bool,
     } -> Result<Forgotten, BrowseError>;
+    /// Purges the messages that arrived before a position, and returns their number.
+    BoundedPurge {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The queue's name.
+        name: String,
+        /// The queue that `end` belongs to. Another queue of that name counts as missing.
+        queue: QueueId,
+        /// [`super::browse::RedriveSource::end`]
+        end: u64,
+        /// Also forgets the deduplication keys of the purged messages.
+        forgets_keys: bool,
+    } -> Result<u64, PurgeQueueError>;
 }
 
 /// Identifies a message of a queue.
@@ -301,6 +314,7 @@ impl Reply {
             | Self::RemovalStep(_)
             | Self::ForgettingStep(_)
             | Self::ForgettingPurge(_)
+            | Self::BoundedPurge(_)
             | Self::ForcedStep(_) => 0,
         }
     }

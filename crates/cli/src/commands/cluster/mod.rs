@@ -198,6 +198,11 @@ async fn rebalance(command: RebalanceCommand, target: Target) -> Result<(), Fail
 async fn remove(args: RemoveArgs, target: Target) -> Result<(), Failure> {
     let node = args.node;
     let api = target.http()?;
+    // The removal reports its own errors, and a node that has been removed answers nothing else.
+    let cluster = api.read(PATH).await.and_then(|it| decode(&it));
+    if let Some(warning) = cluster.ok().and_then(|it| removal::warning(&it, node)) {
+        note(warning);
+    }
     args.confirm.ask(
         &format!("remove node {node}"),
         &format!("Permanently remove node {node} from the cluster?"),

@@ -1,6 +1,19 @@
-//! What the removal of a node waits for.
+//! What the removal of a node risks, and what it waits for.
 
 use tanda_api::cluster::{Cluster, Group, Membership, Replica};
+use tanda_text::counted;
+
+/// Present if too few nodes would remain to survive a failure.
+pub(super) fn warning(cluster: &Cluster, node: u64) -> Option<String> {
+    cluster.nodes.iter().find(|it| it.id == node)?;
+    let remaining = cluster.nodes.len() as u64 - 1;
+    matches!(remaining, 1 | 2).then(|| {
+        format!(
+            "warning: a cluster of {} survives no failure; add another node first",
+            counted(remaining, "node")
+        )
+    })
+}
 
 /// `None` if `node` is no longer a member.
 pub(super) fn obstacle(cluster: &Cluster, node: u64) -> Option<String> {

@@ -34,6 +34,9 @@ pub(super) async fn run(target: &Target, all_queues: bool) -> Result<(), Failure
         if let Some(problem) = &cluster.problem {
             out.line(escape_controls(problem))?;
         }
+        if cluster.nodes.len() == 2 {
+            out.line("a cluster of 2 nodes survives no failure; add a third node")?;
+        }
         for it in &cluster.findings {
             out.line(escape_controls(&format!("{} {}", it.cause, it.advice)))?;
         }

@@ -203,7 +203,10 @@ impl Remote {
         self.api.set_timeout(DRY_RUN_TIMEOUT);
         let path = self.precheck(action, body).path;
         let answer = self.api.ask(&path, body).await?;
-        losses::report(&answer, &report::displaced(&decode(&answer)?), self.is_json)
+        let found = decode(&answer)?;
+        let mut notes = report::displaced(&found);
+        notes.extend(report::affected_exchanges(&found));
+        losses::report(&answer, &notes, self.is_json)
     }
 
     fn print(&self, status: &Value) -> Result<(), Failure> {
@@ -223,7 +226,8 @@ impl Remote {
         let document =
             json!({"name": self.name, "vhost": self.vhost, "deleted": true, "queues": queues});
         let mut sentence = format!("deleted {} {}", self.field().replace('_', " "), self.name);
-        if let Some(names) = report::names(queues) {
+        let exchanges = status.exchanges.iter().map(|it| &it.name);
+        if let Some(names) = report::names(queues.into_iter().chain(exchanges).collect()) {
             sentence = format!("{sentence}, which applied to {names}");
         }
         done(self.is_json, &document, &sentence)

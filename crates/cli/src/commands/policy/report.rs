@@ -98,6 +98,13 @@ pub(super) fn replaced(status: &PolicyStatus, previous: &Value, field: &str) -> 
     losers.into_iter().filter_map(warning).collect()
 }
 
+/// The exchanges whose policy would change.
+pub(super) fn affected_exchanges(found: &PolicyDryRun) -> Option<String> {
+    let names = names(found.exchanges.iter().map(|it| &it.name).collect())?;
+    let exchanges = tanda_text::counted(found.exchange_count as u64, "exchange");
+    Some(format!("the change affects {exchanges}: {names}"))
+}
+
 /// The queues that would exchange one policy for another.
 pub(super) fn displaced(found: &PolicyDryRun) -> Vec<String> {
     let mut changes: BTreeMap<_, Vec<_>> = BTreeMap::new();

@@ -1,6 +1,7 @@
 //! `tanda queue delete`.
 
 use clap::Args;
+use hyper::Method;
 use serde_json::json;
 use tanda_api::queue::Details;
 
@@ -9,7 +10,7 @@ use crate::{
     failure::Failure,
     input::ConfirmArgs,
     output::{deleted, would},
-    text::counted,
+    text::{counted, note},
 };
 
 #[derive(Args, Debug)]
@@ -27,27 +28,54 @@ pub(super) async fn run(args: DeleteArgs, mut target: Target) -> Result<(), Fail
     let name = args.name;
     let vhost = target.take_vhost();
     let api = target.http()?;
-    let details: Details = decode(&api.read(&queue_path(vhost.as_deref(), &name)).await?)?;
-    if args.dry_run {
-        return dry_run(&api, &details, target.json).await;
+    loop {
+        let details: Details = decode(&api.read(&queue_path(vhost.as_deref(), &name)).await?)?;
+        if args.dry_run {
+            return dry_run(&api, &details, target.json).await;
+        }
+        let limits = confirm(args.confirm, &api, &details).await?;
+        let path = format!(
+            "/api/queues/{}/{}{limits}",
+            segment(&details.vhost),
+            segment(&name)
+        );
+        if api
+            .call_unless("more_jobs", Method::DELETE, &path, None)
+            .await?
+            .is_some()
+        {
+            return deleted(target.json, "queue", &name);
+        }
+        note("more jobs have arrived, so nothing was deleted; --yes deletes any number");
     }
-    let vhost = &details.vhost;
-    let mut contents = contents(&details);
-    if args.confirm.is_interactive() {
-        contents += &match dead_letter_queue(&api, &details).await {
-            Ok(Some(it)) => describe_dead_letters(&it),
-            Ok(None) => String::new(),
+}
+
+/// Returns the query that limits the deletion to the numbers in the question.
+async fn confirm(
+    confirm: ConfirmArgs,
+    api: &HttpClient,
+    details: &Details,
+) -> Result<String, Failure> {
+    let Details { name, vhost, .. } = details;
+    let mut contents = contents(details);
+    let mut limits = String::new();
+    if confirm.is_interactive() {
+        limits = format!("?if-jobs-at-most={}", count(details));
+        match dead_letter_queue(api, details).await {
+            Ok(Some(it)) => {
+                contents += &describe_dead_letters(&it);
+                limits += &format!("&if-dead-letters-at-most={}", count(&it));
+            }
+            Ok(None) => {}
             // The permission to delete a queue does not include that to see its dead letters.
-            Err(_) => ", and its dead-letter queue with an unknown number of jobs".to_owned(),
-        };
+            Err(_) => contents += ", and its dead-letter queue with an unknown number of jobs",
+        }
     }
-    args.confirm.ask(
+    confirm.ask(
         &format!("delete queue {name:?}"),
         &format!("Delete queue {name:?} of virtual host {vhost:?} with {contents}?"),
     )?;
-    let path = format!("/api/queues/{}/{}", segment(vhost), segment(&name));
-    api.delete(&path).await?;
-    deleted(target.json, "queue", &name)
+    Ok(limits)
 }
 
 async fn dry_run(api: &HttpClient, details: &Details, is_json: bool) -> Result<(), Failure> {
@@ -85,7 +113,7 @@ fn describe_dead_letters(queue: &Details) -> String {
 }
 
 const fn count(queue: &Details) -> u64 {
-    queue.counts.depth + queue.counts.in_flight
+    queue.counts.depth + queue.counts.in_flight + queue.counts.dead_letters_waiting
 }
 
 /// Like "3 jobs and 1 schedule".

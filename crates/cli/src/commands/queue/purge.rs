@@ -5,7 +5,7 @@ use serde_json::json;
 use tanda_api::queue::{Details, Purged};
 
 use crate::{
-    connect::{Target, decode, queue_path},
+    connect::{Target, decode, queue_path, segment},
     failure::Failure,
     input::ConfirmArgs,
     output::{json_or_text, would},
@@ -39,7 +39,10 @@ pub(super) async fn run(args: PurgeArgs, mut target: Target) -> Result<(), Failu
     }
     args.confirm
         .ask(&format!("purge queue {name:?}"), &prompt(&name, &details))?;
-    let path = format!("{path}/purge?forget_key={}", args.forget_key);
+    let mut path = format!("{path}/purge?forget_key={}", args.forget_key);
+    if let Some(tail) = details.tail.filter(|_| args.confirm.is_interactive()) {
+        path.push_str(&format!("&before={}", segment(&tail)));
+    }
     let response = api.post_empty(&path).await?;
     json_or_text(target.json, &response, |out| {
         let Purged { purged } = decode(&response)?;

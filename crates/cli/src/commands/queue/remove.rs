@@ -77,6 +77,7 @@ pub(super) async fn run(args: RemoveArgs, mut target: Target) -> Result<(), Fail
     let mut start = StartRemoval {
         filter: args.filter.into_api(),
         count: args.count,
+        before: None,
         rate: args.rate,
         dry_run: true,
         forget_key: args.forget_key,
@@ -87,11 +88,12 @@ pub(super) async fn run(args: RemoveArgs, mut target: Target) -> Result<(), Fail
             // A signal handler would keep Ctrl-C from ending the prompt.
             let counted = removals.run_until(&start, pending()).await?;
             removals.check(decode(&counted)?)?;
-            match decode::<Removal>(&counted)?.removed {
-                0 => return report(&counted, target.json),
-                // The user confirms this number, although more messages may match by then.
-                count => start.count = Some(count),
+            let Removal { removed, tail, .. } = decode(&counted)?;
+            if removed == 0 {
+                return report(&counted, target.json);
             }
+            // The user confirms these jobs, although more may match by then.
+            (start.count, start.before) = (Some(removed), tail);
         }
         let messages = counted(start.count.unwrap_or_default(), "matching job");
         let running = if args.force {

@@ -176,6 +176,7 @@ impl JobArgs {
             to: self.to.or(origin),
             filter,
             count,
+            before: None,
             rate: self.rate,
             dry_run: self.dry_run,
             reclassify: Some(mode.to_api()),

@@ -62,7 +62,7 @@ pub(super) async fn run(args: RemoveArgs, mut target: Target) -> Result<(), Fail
         remover.count(&tenant).await;
         Ok(())
     } else {
-        confirm(args.confirm, &tenant)?;
+        let tenant = confirm_latest(args.confirm, &client, tenant).await?;
         remover.remove(&tenant).await
     };
     let mut report = remover.report;
@@ -77,6 +77,27 @@ pub(super) async fn run(args: RemoveArgs, mut target: Target) -> Result<(), Fail
     }
     let checked = report.errors.check();
     result.and(checked)
+}
+
+/// Asks again if the tenant has gained jobs while the question was open.
+async fn confirm_latest(
+    args: ConfirmArgs,
+    client: &TenantClient,
+    mut shown: Tenant,
+) -> Result<Tenant, Failure> {
+    let jobs = |it: &Tenant| it.queues.iter().map(TenantQueue::messages).sum::<u64>();
+    loop {
+        confirm(args, &shown)?;
+        if args.is_given() {
+            return Ok(shown);
+        }
+        let latest = client.in_all_queues().await?;
+        if jobs(&latest) <= jobs(&shown) {
+            return Ok(latest);
+        }
+        note("more jobs have arrived, so nothing was removed; stop the tenant's publishers");
+        shown = latest;
+    }
 }
 
 fn confirm(confirm: ConfirmArgs, tenant: &Tenant) -> Result<(), Failure> {

@@ -40,6 +40,12 @@ impl PolicyPreview {
         matched.map(|it| it.describe(&[])).unwrap_or_default()
     }
 
+    /// The policy that an exchange would have.
+    pub fn applied_to_exchange(&mut self, name: &str) -> AppliedPolicy {
+        let matched = self.0.find("/", Object::Exchange, name, &mut 0);
+        matched.map(|it| it.describe(&[])).unwrap_or_default()
+    }
+
     /// The effective configuration of a queue with these own settings. Retry delays that no policy
     /// sets have the built-in defaults.
     pub fn settings(&mut self, name: &str, own: &QueueDefinition) -> QueueSettings {

@@ -1,11 +1,12 @@
-//! Finds the queues that a change of policies or settings affects, and the messages it removes.
+//! Finds the objects that a change of policies or settings affects, and the messages it removes.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, slice};
 
-use tanda_api::policy::{AffectedQueue, Loss};
+use tanda_api::policy::{AffectedExchange, AffectedQueue, Loss};
 use tanda_engine::PolicyPreview;
 use tanda_model::{
-    PolicyKind, QueueCounts, QueueInfo, QueueOrigin, TopologyError, VhostId, VhostInfo,
+    ExchangeInfo, PolicyKind, QueueCounts, QueueInfo, QueueOrigin, TopologyError, VhostId,
+    VhostInfo,
     manage::{monitor::SampleQueue, policy::PolicyEntry},
     settings::{QueueDefinition, QueueSettings, QueueType},
 };
@@ -24,10 +25,11 @@ pub(crate) enum Proposal {
     Clear(PolicyKind, String),
 }
 
-/// What a proposal would do. Both lists are sorted by queue name.
+/// What a proposal would do. The lists are sorted by name.
 pub(crate) struct Effects {
     pub(crate) losses: Vec<Loss>,
     pub(crate) affected: Vec<AffectedQueue>,
+    pub(crate) exchanges: Vec<AffectedExchange>,
 }
 
 impl Proposal {
@@ -44,13 +46,16 @@ impl Proposal {
         let running = wait_for_turn(vhost.id).await;
         let stored = listing::policies(&mut client.clone(), vhost.id).await?;
         let queues = listing::queues(client, vhost.id).await?;
-        let compared = blocking::run(move || (self.affected(stored, queues), running));
+        let mut exchanges = listing::exchanges(client, slice::from_ref(vhost)).await?;
+        let exchanges = exchanges.remove(&vhost.id).unwrap_or_default();
+        let compared = blocking::run(move || (self.affected(stored, queues, exchanges), running));
         let (compared, _running) = compared.await?;
         let Comparison {
             mut before,
             after,
             queues,
             affected,
+            exchanges,
         } = match compared {
             Ok(it) => it,
             Err(error) => return Ok(Err(error)),
@@ -65,13 +70,18 @@ impl Proposal {
             let old = before.settings(name, &own);
             losses.extend(losses_of(&mut forecast, name, queue.counts, &old, &own).await?);
         }
-        Ok(Ok(Effects { losses, affected }))
+        Ok(Ok(Effects {
+            losses,
+            affected,
+            exchanges,
+        }))
     }
 
     fn affected(
         self,
         mut policies: Vec<PolicyEntry>,
         mut queues: Vec<QueueInfo>,
+        exchanges: Vec<ExchangeInfo>,
     ) -> Result<Comparison, TopologyError> {
         let mut before = PolicyPreview::new(&policies)?;
         policies.retain(|it| !self.changes(it.id()));
@@ -108,7 +118,23 @@ impl Proposal {
             });
             messages > 0
         });
+        // No policy applies to the default exchange.
+        let exchanges = exchanges.into_iter().filter(|it| !it.name.is_empty());
+        let exchanges = exchanges.filter_map(|ExchangeInfo { name, .. }| {
+            let names = [&mut before, &mut after].map(|it| it.applied_to_exchange(&name).policy);
+            let is_changed = names
+                .iter()
+                .flatten()
+                .any(|it| self.changes((PolicyKind::Regular, it)));
+            let [policy_before, policy_after] = names.map(|it| it.as_deref().map(str::to_owned));
+            is_changed.then_some(AffectedExchange {
+                name,
+                policy_before,
+                policy_after,
+            })
+        });
         Ok(Comparison {
+            exchanges: exchanges.collect(),
             affected,
             queues,
             before,
@@ -131,6 +157,7 @@ struct Comparison {
     /// The queues that have messages and a changed policy.
     queues: Vec<QueueInfo>,
     affected: Vec<AffectedQueue>,
+    exchanges: Vec<AffectedExchange>,
 }
 
 /// A change to the own settings of one queue.

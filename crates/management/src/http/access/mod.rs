@@ -1,6 +1,7 @@
-//! Reads and changes virtual hosts, users, permissions and quotas on behalf of a caller.
+//! Reads and changes virtual hosts, queues, users, permissions and quotas on behalf of a caller.
 
 pub(crate) mod permissions;
+pub(crate) mod purge;
 pub(crate) mod quotas;
 pub(crate) mod users;
 

@@ -111,14 +111,17 @@ async fn import(
         for skipped in &report.skipped {
             tracing::warn!("an import of definitions skipped: {skipped}");
         }
+        for change in &report.vhost_changes {
+            tracing::warn!("in an import of definitions, {change}");
+        }
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     report.warnings = queue_warnings::warnings(&mut broker, queues).await;
-    Ok(respond(
-        report,
-        "some entries were refused; the others were imported",
-        error,
-    ))
+    let if_refused = match report.imported.values().any(|count| *count > 0) {
+        true => "some entries were refused; the others were imported",
+        false => "some entries were refused, and nothing was imported",
+    };
+    Ok(respond(report, if_refused, error))
 }
 
 async fn dry_run(

@@ -26,9 +26,10 @@ use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
 use crate::http::cluster;
 use crate::http::condition::Condition;
+use crate::http::protocol::job_limit::{self, JobLimit};
 use crate::http::protocol::{
-    Answer, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, bad, no_vhost, object, put_status,
-    refused,
+    Answer, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, Query, bad, no_vhost, object,
+    put_status, refused,
 };
 use crate::http::queries::vhosts::find;
 use crate::http::route_table::{Route, Routes};
@@ -45,7 +46,9 @@ pub(super) fn routes(routes: &mut Routes) {
             .put("/api/vhosts/{name}", "Create or update a virtual host", put)
             .conditional()
             .body::<PutVhost>();
-        routes.delete("/api/vhosts/{name}", "Delete a virtual host", remove);
+        routes
+            .delete("/api/vhosts/{name}", "Delete a virtual host", remove)
+            .query(&[job_limit::JOBS]);
     });
 }
 
@@ -181,6 +184,7 @@ async fn remove(
     state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
+    RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
     auth.require_superadmin("DeleteVhost")?;
     find(&state, &name).await?;
@@ -189,6 +193,10 @@ async fn remove(
         let text =
             format!("Fila serves virtual host {name:?}: start with another fila.vhost first");
         return Err(bad(text));
+    }
+    if let Some(limit) = JobLimit::read(&Query::read(query.as_deref())?, job_limit::JOBS)? {
+        let found = describe(&state, &auth, Some(&name)).await?.pop();
+        limit.check(&name, found.ok_or_else(|| no_vhost(&name))?.messages)?;
     }
     let request = admin_call::DeleteVhost { name: name.clone() };
     let result = state.client.ask(request).await?;

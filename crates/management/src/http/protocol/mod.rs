@@ -4,6 +4,7 @@ pub(crate) mod activity;
 mod body;
 pub(crate) mod changes;
 pub(crate) mod cookie;
+pub(crate) mod job_limit;
 pub(crate) mod long_key;
 mod pagination;
 pub(crate) mod paths;

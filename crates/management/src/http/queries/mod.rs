@@ -4,6 +4,7 @@ pub(crate) mod content;
 pub(crate) mod controls;
 pub(crate) mod reports;
 pub(crate) mod scan;
+pub(crate) mod tail;
 pub(crate) mod vhosts;
 pub(crate) mod work;
 

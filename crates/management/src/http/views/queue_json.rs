@@ -81,6 +81,7 @@ impl QueueRow<'_> {
             oldest_message_age_ms: self.oldest_age_ms(),
             consumers: u32::try_from(depths.consumers).unwrap_or(u32::MAX),
             consumer_details: None,
+            tail: None,
             missing_nodes: Vec::new(),
             consumer_utilisation: it.utilisation,
             consumer_capacity: it.utilisation,

@@ -21,7 +21,7 @@ use crate::state::queue::entries::Slot;
 const VISITS_MAX: u32 = 16 * 1024;
 
 /// A purge in progress. It affects only positions below `limit`: the messages present when it was
-/// requested.
+/// requested, or when they were counted.
 #[derive(Debug)]
 pub(crate) struct Purge {
     pub(super) limit: u64,
@@ -54,6 +54,8 @@ pub(super) enum PurgedFor {
     Amqp,
     /// An operator who also wants the deduplication keys forgotten.
     Forgetting,
+    /// An operator who has counted the messages.
+    Bounded { forgets_keys: bool },
 }
 
 impl Purge {
@@ -63,6 +65,7 @@ impl Purge {
             PurgedFor::Operator => AdminReply::Purged(Ok(self.done)),
             PurgedFor::Amqp => AdminReply::QueuePurged(Ok(self.done)),
             PurgedFor::Forgetting => Reply::ForgettingPurge(Ok(self.done)).into(),
+            PurgedFor::Bounded { .. } => Reply::BoundedPurge(Ok(self.done)).into(),
         }
     }
 }
@@ -88,8 +91,12 @@ impl Purger<'_> {
         work.round.found += slots.len() as u64;
         work.done += slots.len() as u64;
         let keys = match work.purged_for {
-            PurgedFor::Operator | PurgedFor::Amqp => KeyFate::Remember,
-            PurgedFor::Forgetting => KeyFate::Forget,
+            PurgedFor::Operator
+            | PurgedFor::Amqp
+            | PurgedFor::Bounded {
+                forgets_keys: false,
+            } => KeyFate::Remember,
+            PurgedFor::Forgetting | PurgedFor::Bounded { forgets_keys: true } => KeyFate::Forget,
         };
         DedupKeys(self.core).remove_messages(cx, index, &slots, (DepartureReason::Purged, keys));
         if !is_over {

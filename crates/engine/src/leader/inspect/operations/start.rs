@@ -10,7 +10,7 @@ use tanda_model::manage::import::{
     self, FindKnownJobs, FindMessages, RestoreError, RestoreMessages,
 };
 use tanda_model::manage::messages;
-use tanda_model::manage::messages::{MessageError, RemovalStep};
+use tanda_model::manage::messages::{BoundedPurge, MessageError, RemovalStep};
 use tanda_model::{
     AdminReply, PurgeQueueError, QueueNotFound, Reclassify, RedriveError, ReplyTo, TopologyCode,
     TopologyError, VhostId,
@@ -111,6 +111,9 @@ impl OperationStarter<'_> {
                     )
                 })
                 .map_err(|error| messages::Reply::ForgettingPurge(Err(error))),
+            messages::Request::BoundedPurge(it) => self
+                .bounded_purge(to, &it)
+                .map_err(|error| messages::Reply::BoundedPurge(Err(error))),
             messages::Request::ShowOutcome(it) => {
                 let index = self.find_browsed(to, it.vhost, &it.name).ok();
                 let lookup = index.map(|index| KeyLookup::new(self.core, index, cx.now));
@@ -230,6 +233,26 @@ impl OperationStarter<'_> {
                 self.operations.push_back(operation);
             }
         }
+    }
+
+    fn bounded_purge(
+        &self,
+        to: ReplyTo,
+        request: &BoundedPurge,
+    ) -> Result<(QueueIndex, Work), PurgeQueueError> {
+        let index = self.find_purged(to, (request.vhost, &request.name))?;
+        let queue = self.core.queue(index);
+        if queue.identity().id != request.queue {
+            return Err(PurgeQueueError::NotFound);
+        }
+        let forgets_keys = request.forgets_keys;
+        let work = Purge {
+            limit: request.end.min(queue.next_position()),
+            done: 0,
+            purged_for: PurgedFor::Bounded { forgets_keys },
+            round: Round::default(),
+        };
+        Ok((index, Work::Purge(work)))
     }
 
     fn find_purged(

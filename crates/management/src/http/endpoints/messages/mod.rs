@@ -20,19 +20,21 @@ use tanda_text::counted;
 use axum::{
     extract::{Path, RawQuery},
     http::StatusCode,
+    response::{IntoResponse, Response},
 };
 use serde::Deserialize;
 use tanda_api::event::{Event, EventKind};
 use tanda_api::message::{Get, Got};
+use tanda_api::queue::Purged;
 use tanda_model::{
-    Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId,
-    admin::admin_call,
-    manage::{browse::BrowseError, messages::ForgettingPurge},
+    Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId, admin::admin_call,
+    manage::browse::BrowseError,
 };
 
+use crate::http::access::purge::Purge;
 use crate::http::auth::{AuthContext, scope};
-use crate::http::protocol::{EmptyAnswer, Problem};
-use crate::http::queries::{FORGET_KEY, forgets_keys, require_held_keys, vhosts};
+use crate::http::protocol::{Json, Problem};
+use crate::http::queries::vhosts;
 use crate::http::route_table::Routes;
 use crate::http::state::browse::{browse, browse_problem};
 use crate::http::state::{Api, ApiState};
@@ -45,7 +47,8 @@ pub(super) fn routes(routes: &mut Routes) {
         .returns::<Vec<Got>>();
     routes
         .delete(&format!("{queue}/contents"), "Purge a queue", purge)
-        .query(&[FORGET_KEY]);
+        .query(Purge::PARAMETERS)
+        .returns::<Purged>();
     for queue in [
         "/api/tanda/vhosts/{vhost}/queues/{name}",
         "/api/tanda/queues/{name}",
@@ -135,30 +138,33 @@ impl ReadableQueue {
     }
 }
 
-async fn purge(state: Api, auth: AuthContext, path: QueuePath, query: RawQuery) -> EmptyAnswer {
+async fn purge(
+    state: Api,
+    auth: AuthContext,
+    path: QueuePath,
+    query: RawQuery,
+) -> Result<Response, Problem> {
     let queue = ReadableQueue::open(&state, &auth, path, "purge").await?;
-    let forgets = forgets_keys(query.0.as_deref())?;
-    require_held_keys(&state, (queue.vhost, &queue.name), forgets).await?;
-    let (vhost, name) = (queue.vhost, queue.name.clone());
-    let purged = match forgets {
-        true => state.client.ask(ForgettingPurge { vhost, name }).await?,
-        false => {
-            state
-                .client
-                .ask(admin_call::PurgeQueue { vhost, name })
-                .await?
-        }
-    };
+    let purge = Purge::read(query.0.as_deref())?;
+    let purged = purge.run(&state, queue.vhost, &queue.name).await?;
     let count = purged.map_err(|error| match error {
         PurgeQueueError::NotFound => queue.not_found(),
         PurgeQueueError::Exclusive => queue.exclusive(),
     })?;
-    let details = if forgets { ", forget keys" } else { "" };
+    let details = if purge.forgets_keys {
+        ", forget keys"
+    } else {
+        ""
+    };
     let event = Event::new(
         EventKind::Purge,
         format!("purged {}", counted(count, "job")),
     );
     let auth = auth.changing(event.of_queue(&queue.vhost_name, &queue.name));
     auth.audit_success("purge", &format!("{}{details}", queue.audit_name()));
-    Ok(StatusCode::NO_CONTENT)
+    // RabbitMQ's clients expect no body.
+    Ok(match purge.before {
+        Some(_) => Json(Purged { purged: count }).into_response(),
+        None => StatusCode::NO_CONTENT.into_response(),
+    })
 }

@@ -74,6 +74,7 @@ async fn start(
             unreadable: 0,
         },
         count: start.count,
+        before: start.before,
         rate: start.rate,
         dry_run: start.dry_run,
     };

@@ -338,17 +338,17 @@ impl Policies {
         vhost: &VhostInfo,
         proposal: Proposal,
     ) -> Result<PolicyDryRun, Problem> {
-        const QUEUES_MAX: usize = 100;
+        const ROWS_MAX: usize = 100;
         let principal = &self.auth.principal;
-        let is_visible = |queue: &str| {
-            principal::sees_all_queues(principal)
-                || principal.has_any_permission(&vhost.name, queue)
+        let is_visible = |name: &str| {
+            principal::sees_all_queues(principal) || principal.has_any_permission(&vhost.name, name)
         };
         let effects = proposal
             .effects(&self.state.client, vhost, &is_visible)
             .await?;
         let mut effects = effects.map_err(|error| bad(error.text))?;
         effects.affected.retain(|it| is_visible(&it.name));
+        effects.exchanges.retain(|it| is_visible(&it.name));
         let (losses, mut hidden): (Vec<_>, _) = effects
             .losses
             .into_iter()
@@ -358,7 +358,9 @@ impl Policies {
             losses,
             hidden_queues: hidden.len() as u64,
             queue_count: effects.affected.len(),
-            queues: effects.affected.into_iter().take(QUEUES_MAX).collect(),
+            queues: effects.affected.into_iter().take(ROWS_MAX).collect(),
+            exchange_count: effects.exchanges.len(),
+            exchanges: effects.exchanges.into_iter().take(ROWS_MAX).collect(),
         })
     }
 

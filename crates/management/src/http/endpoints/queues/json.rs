@@ -31,6 +31,7 @@ pub(super) fn details(vhost: &str, details: &QueueDetails, alarms: Alarms) -> qu
         parent: details.parent.clone(),
         config: queue_config::config(&details.config),
         counts: counts(&details.counts),
+        tail: None,
         ledger: None,
         demand: None,
         schedules: None,

@@ -29,9 +29,8 @@ use tanda_api::{
     rabbit_queue::ListedQueue,
 };
 use tanda_model::{
-    MessageId, Permission, PurgeQueueError, QueueNotFound,
-    admin::admin_call,
-    manage::{messages::ForgettingPurge, monitor::ServedKeys},
+    MessageId, Permission, PurgeQueueError, QueueNotFound, admin::admin_call,
+    manage::monitor::ServedKeys,
 };
 use tanda_runtime::client::ClientError;
 use tanda_text::counted;
@@ -43,11 +42,13 @@ use self::{
     samples::{SAMPLE_OPTIONS, SampleRequest},
 };
 use crate::blocking;
+use crate::http::access::purge::Purge;
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
 use crate::http::peers::Missing;
+use crate::http::protocol::job_limit::{self, JobLimit};
 use crate::http::protocol::{Answer, Columns, Json, Problem, Query, bad, long_key, refused};
-use crate::http::queries::{FORGET_KEY, forgets_keys, require_held_keys, scan::QueueScan, work};
+use crate::http::queries::{scan::QueueScan, work};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
 
@@ -74,10 +75,10 @@ pub(super) fn routes(routes: &mut Routes) {
         .query(&[message]);
     routes
         .post(&format!("{root}/purge"), "Purge a queue", purge_root)
-        .query(&[FORGET_KEY]);
+        .query(Purge::PARAMETERS);
     routes
         .post(&format!("{any}/purge"), "Purge a queue", purge)
-        .query(&[FORGET_KEY]);
+        .query(Purge::PARAMETERS);
     demand::routes(routes);
     times::routes(routes);
     recent::routes(routes);
@@ -99,6 +100,8 @@ pub(super) fn routes(routes: &mut Routes) {
                 "If true, fails while the queue has jobs or dead letters",
             ),
             ("if-unused", "If true, fails while the queue has consumers"),
+            job_limit::JOBS,
+            job_limit::DEAD_LETTERS,
         ])
         .error_object();
 }
@@ -163,11 +166,13 @@ async fn inspect(
     Path((vhost, name)): Path<VhostAndQueue>,
 ) -> Answer<Details> {
     let queue = QueueRef::watch(&state, &auth, &vhost, &name, "inspect").await?;
+    let tail = queue.tail().await?;
     let details = queue.details().await?;
     let alarms = state.node.alarms();
     let stats = work::report(&state, queue.vhost, &name, None).await?.stats;
     Ok(Json(Details {
         demand: stats.demand.map(work::describe_demand),
+        tail,
         schedules: Some(stats.schedules),
         ledger: Some(json::ledger(&queue.ledger().await?)),
         ..json::details(&vhost, &details, alarms)
@@ -253,20 +258,8 @@ async fn purge(
     RawQuery(query): RawQuery,
 ) -> Answer<Purged> {
     let queue = QueueRef::find(&state, &auth, &vhost, &name, "purge").await?;
-    let forgets = forgets_keys(query.as_deref())?;
-    require_held_keys(&state, (queue.vhost, &name), forgets).await?;
-    let outcome = {
-        let (vhost, name) = (queue.vhost, name.clone());
-        match forgets {
-            true => state.client.ask(ForgettingPurge { vhost, name }).await?,
-            false => {
-                state
-                    .client
-                    .ask(admin_call::PurgeQueue { vhost, name })
-                    .await?
-            }
-        }
-    };
+    let purge = Purge::read(query.as_deref())?;
+    let outcome = purge.run(&state, queue.vhost, &name).await?;
     let count = outcome.map_err(|error| match error {
         PurgeQueueError::NotFound => queue.not_found(),
         PurgeQueueError::Exclusive => Problem::new(
@@ -276,7 +269,11 @@ async fn purge(
             "purge it on that connection; the queue is deleted when the connection closes",
         ),
     })?;
-    let details = if forgets { ", forget keys" } else { "" };
+    let details = if purge.forgets_keys {
+        ", forget keys"
+    } else {
+        ""
+    };
     let event = Event::new(
         EventKind::Purge,
         format!("purged {}", counted(count, "job")),
@@ -324,6 +321,19 @@ async fn remove(
         return Err(bad(
             "a dead-letter queue can only be deleted together with its parent queue",
         ));
+    }
+    if let Some(limit) = JobLimit::read(&query, job_limit::JOBS)? {
+        limit.check(&name, queue.sample().await?.depths.messages)?;
+    }
+    if let Some(limit) = JobLimit::read(&query, job_limit::DEAD_LETTERS)?
+        && let Some(name) = &details.dead_letter_queue
+    {
+        // The refusal would reveal the count.
+        if !auth.principal.has_any_permission(&vhost, name) {
+            return Err(Problem::queue_not_found(name));
+        }
+        let dead_letters = QueueRef::open(&state, &vhost, name).await?;
+        limit.check(name, dead_letters.sample().await?.depths.messages)?;
     }
     let request = admin_call::RemoveQueue {
         vhost: queue.vhost,

@@ -17,7 +17,7 @@ use crate::http::cluster;
 use crate::http::peers::Missing;
 use crate::http::principal::{self, Principal};
 use crate::http::protocol::{Problem, Row};
-use crate::http::queries::{controls, scan::QueueScan, vhosts};
+use crate::http::queries::{controls, scan::QueueScan, tail::Tail, vhosts};
 use crate::http::state::ApiState;
 use crate::http::views::{consumers, queue_rows::QueueRow};
 
@@ -91,6 +91,11 @@ impl<'a> QueueRef<'a> {
         sample.ok_or_else(|| self.not_found())
     }
 
+    pub(super) async fn tail(&self) -> Result<Option<String>, Problem> {
+        let tail = Tail::read(self.state, self.vhost, self.name).await?;
+        Ok(tail.map(|it| it.to_string()))
+    }
+
     pub(super) async fn ledger(&self) -> Result<QueueLedger, Problem> {
         let request = ReadLedger {
             vhost: self.vhost,
@@ -110,9 +115,9 @@ impl<'a> QueueRef<'a> {
         let scan = QueueScan::begin(&state.client).await;
         let unavailable = scan.unavailable_queues(Some(self.vhost)).await?;
         let found = unavailable.into_iter().find(|it| *it.name == *self.name);
-        let (is_unavailable, sample) = match found {
-            Some(it) => (true, Box::new(it)),
-            None => (false, self.sample().await?),
+        let (is_unavailable, tail, sample) = match found {
+            Some(it) => (true, None, Box::new(it)),
+            None => (false, self.tail().await?, self.sample().await?),
         };
         let controls = match is_unavailable {
             true => ControlSummary::default(),
@@ -146,6 +151,7 @@ impl<'a> QueueRef<'a> {
         };
         let queue = Queue {
             delivery_limit,
+            tail,
             consumer_details: Some(consumers.consumers),
             missing_nodes: consumers.missing_nodes,
             ..queue

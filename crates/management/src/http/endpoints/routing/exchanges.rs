@@ -9,7 +9,7 @@ use tanda_api::{
     Field,
     rates::MessageStats,
     routing::PutExchange,
-    topology::{Exchange, Listing, RecentKey, Unroutable},
+    topology::{Dependents, Exchange, Listing, RecentKey, Unroutable},
 };
 use tanda_model::{
     ExchangeKind, ExchangeSpec, Permission as Granted, VhostId,
@@ -34,9 +34,10 @@ use crate::http::principal::Principal;
 use crate::http::protocol::{
     Columns, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, Query, Row, SortKey, bad, object,
 };
+use crate::http::queries::vhosts;
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
-use crate::listing;
+use crate::{definitions::dependents, listing};
 
 type ExchangePath = Path<(String, String)>;
 
@@ -52,6 +53,10 @@ pub(super) fn routes(routes: &mut Routes) {
     let path = "/api/exchanges/{vhost}/{name}";
     routes
         .get(path, "Show an exchange", one)
+        .query(&[(
+            "dependents",
+            "If true, also lists the objects whose settings name the exchange",
+        )])
         .returns::<Exchange>();
     routes
         .put(path, "Declare an exchange", put)
@@ -104,7 +109,7 @@ async fn one(
     Path((vhost, name)): ExchangePath,
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
-    let columns = Columns::read(&Query::read(query.as_deref())?);
+    let query = Query::read(query.as_deref())?;
     let vhosts = Vhosts::of_object(&state, &auth, &vhost, &name).await?;
     let found = sample(&state, vhosts.only.unwrap_or_default(), &name).await?;
     let row = ExchangeRow {
@@ -112,10 +117,36 @@ async fn one(
         sample: &*found.ok_or_else(|| no_exchange(&name))?,
         principal: &auth.principal,
     };
-    Ok(match columns {
-        None => Json(row.json()).into_response(),
-        Some(columns) => Json(columns.of(&row.json())).into_response(),
+    let mut json = row.json();
+    if query.is("dependents")? {
+        json.dependents = Some(visible_dependents(&state, &auth.principal, &vhost, &name).await?);
+    }
+    Ok(match Columns::read(&query) {
+        None => Json(json).into_response(),
+        Some(columns) => Json(columns.of(&json)).into_response(),
     })
+}
+
+async fn visible_dependents(
+    state: &ApiState,
+    principal: &Principal,
+    vhost: &str,
+    name: &str,
+) -> Result<Dependents, Problem> {
+    let info = vhosts::find(state, vhost).await?;
+    let found = dependents::of_exchange(&state.client, &info, name.to_owned()).await?;
+    let mut found = found.map_err(|error| bad(error.text))?;
+    let count = |it: &Dependents| it.queues.len() + it.exchanges.len() + it.policies.len();
+    let all = count(&found);
+    found
+        .queues
+        .retain(|it| principal.has_any_permission(vhost, it));
+    found
+        .exchanges
+        .retain(|it| principal.has_any_permission(vhost, it));
+    found.policies.retain(|_| principal.can_see_vhost(vhost));
+    found.hidden = (all - count(&found)) as u64;
+    Ok(found)
 }
 
 async fn put(

@@ -64,6 +64,7 @@ async fn start(
             tally: Tally::default(),
         },
         count: start.count,
+        before: start.before,
         rate: start.rate,
         dry_run: start.dry_run,
         audit_object: queue.audit_name(),

@@ -21,6 +21,7 @@ use crate::http::peers::{
     tasks::{self, Action, FindTask, ListTasks},
 };
 use crate::http::protocol::{Answer, Json, Problem, bad, object};
+use crate::http::queries::tail::Tail;
 use crate::http::state::{Api, ApiState, task_kind::TaskKind, tasks::node_of};
 
 pub(super) type Started<T> = Result<(StatusCode, (Missing, Json<T>)), Problem>;
@@ -32,6 +33,7 @@ pub(super) struct Plan<S> {
     pub(super) only: Option<MessageId>,
     pub(super) fairness_key: Option<String>,
     pub(super) count: Option<u64>,
+    pub(super) before: Option<String>,
     pub(super) rate: Option<u32>,
     pub(super) dry_run: bool,
     pub(super) audit_object: String,
@@ -45,6 +47,7 @@ impl<S: Steps> Plan<S> {
             only: self.only,
             fairness_key: self.fairness_key,
             count: self.count,
+            before: self.before,
             rate: self.rate,
             dry_run: self.dry_run,
             audit_object: self.audit_object,
@@ -73,7 +76,12 @@ impl<S: Steps> Plan<S> {
             (positions, total) = (position..position + 1, 1);
             audit_object.push_str(&format!(", message {id}"));
         }
+        let tail = Tail::from(source);
+        if let Some(before) = &self.before {
+            positions.end = positions.end.min(tail.earlier(before)?.end);
+        }
         let task = Task {
+            tail: self.dry_run.then(|| tail.to_string()),
             queue: queue.name.clone(),
             fairness_key: self.fairness_key,
             node: cluster::own_name(&state),
