@@ -99,7 +99,7 @@ test("adding a virtual host does not change one of that name", async () => {
   await ui.button("Add virtual host").click();
   await ui.fill({ Name: "shop" });
   await ui.button("Save").click();
-  await dialog.getByText("shop already exists").waitFor();
+  await dialog.getByText("already exists").waitFor();
   assert.equal((await broker.api("GET", "/api/vhosts/shop")).default_queue_type, "quorum");
 });
 
@@ -107,10 +107,10 @@ test("a user does not get a misspelled tag", async () => {
   await ui.go("users");
   await ui.button("Add user").click();
   for (const [tags, advice] of Object.entries({
-    "team, Administrator": 'Use "administrator"',
+    "team, Administrator": "select administrator",
     "monitoring management": "Separate tags with commas",
   })) {
-    await ui.fill({ Name: "anna", Tags: tags });
+    await ui.fill({ Name: "anna", "Other tags": tags });
     await ui.button("Save").click();
     await dialog.getByText(advice).waitFor();
   }
@@ -122,7 +122,7 @@ test("granting access does not widen existing permissions", async () => {
   await ui.go("users", "app");
   await ui.button("Grant access").click();
   await ui.button("Save").click();
-  await dialog.getByText("already has permissions in /").waitFor();
+  await dialog.getByText("already exists").waitFor();
   assert.equal((await broker.api("GET", "/api/permissions/%2F/app")).read, "^a$");
 });
 

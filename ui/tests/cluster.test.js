@@ -1,9 +1,11 @@
 // The cluster page, on three nodes.
 
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { violations } from "./accessibility.js";
 import { Broker, ROOT_KEY } from "./broker.js";
 import { launch } from "./browser.js";
 import { Ui } from "./ui.js";
@@ -62,6 +64,35 @@ test("the cluster page moves a queue, and shows why it cannot", async (context) 
   await page.getByRole("dialog").getByText("node 9").waitFor();
 });
 
+test("removing one of three nodes warns that two survive no failure", async (context) => {
+  const nodes = await Broker.startCluster();
+  context.after(() => Promise.all(nodes.map((it) => it.stop())));
+  const ui = await Ui.open(browser, nodes[0].url);
+  const { page } = ui;
+  await ui.logInWithKey(ROOT_KEY);
+  await ui.link("Cluster").click();
+  await page.getByText("3 of 3").waitFor();
+  const warning = page.getByText("A cluster of 2 nodes survives no failure");
+  assert.equal(await warning.count(), 0);
+  /** @param {string} line */
+  const cli = (line) => {
+    const env = { TANDA_HTTP: nodes[0].url, TANDA_API_KEY: ROOT_KEY };
+    const { stdout, stderr } = spawnSync(nodes[0].process.spawnfile, line.split(" "), { env });
+    return `${stdout}${stderr}`;
+  };
+  assert.match(cli("cluster remove 3"), /2 nodes survives no failure.*without --yes/s);
+  const third = ui.region("Nodes").getByRole("row", { name: "Node 3" });
+  await third.getByRole("button", { name: "Remove" }).click();
+  await warning.waitFor();
+  assert.deepEqual(await violations(page), []);
+  await ui.fill({ "Type its number to confirm": "3" });
+  await page.keyboard.press("Enter");
+  await page.getByText("Node 3 was removed").waitFor();
+  await page.getByText("2 of 2").waitFor();
+  await warning.waitFor();
+  assert.match(cli("cluster status"), /2 nodes survives no failure/);
+});
+
 test("until an upgrade is finalized, a banner says so and every action works", async (context) => {
   // Release 0.1.1 wrote this directory, so the cluster starts at its oldest version.
   const fixture = join(import.meta.dirname, "../../crates/cli/tests/fixtures/format-3.tar.gz");
@@ -77,6 +108,18 @@ test("until an upgrade is finalized, a banner says so and every action works", a
   await cli("queue create mail --max-attempts 1");
   await cli("send mail first second --tenant acme");
   await cli("consume mail --count 1 --exec false");
+  // A purge with a bound needs the new version only if jobs have arrived since.
+  await cli("queue create purged");
+  const purge = async (/** @type {string} */ tail) =>
+    (await nodes[0].api("POST", `/api/tanda/queues/purged/purge?before=${tail}`)).purged;
+  const tailAfterSend = async () => {
+    await cli("send purged job");
+    return (await nodes[0].api("GET", "/api/tanda/queues/purged")).tail;
+  };
+  assert.equal(await purge(await tailAfterSend()), 1);
+  const tail = await tailAfterSend();
+  await tailAfterSend();
+  await assert.rejects(purge(tail), /409.*needs_finalize/);
   const [{ id }] = (await nodes[0].api("GET", "/api/tanda/queues/mail.dlq/messages")).messages;
   /** @type {[string[], string[]][]} A page and its buttons. */
   const pages = [
@@ -125,4 +168,6 @@ test("until an upgrade is finalized, a banner says so and every action works", a
   }
   await notice.waitFor({ state: "detached" });
   await putUser();
+  await nodes[0].api("PUT", "/api/tanda/cluster/queues/%2F/purged/leader/2");
+  assert.equal(await purge(tail), 1);
 });

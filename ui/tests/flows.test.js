@@ -442,7 +442,11 @@ test("a user without a password is created for certificate logins", async () => 
 
 test("a restricted user sees only what it may do, until its password changes", async () => {
   await ui.link("Users").click();
-  await ui.act("Add user", { Name: "anna", Password: "secret", Tags: "management" }, "Save");
+  await ui.button("Add user").click();
+  await ui.fill({ Name: "anna", Password: "secret" });
+  await page.getByLabel("management").check();
+  await ui.button("Save").click();
+  await ui.heading("anna");
   await ui.act("Grant access", { Configure: "", Write: "", Read: "^work$" }, "Save");
   await ui.button("Log out").click();
   await page.getByLabel("User name").waitFor();

@@ -86,7 +86,7 @@ export function Bind(props: { vhost: string; source?: string; queue?: string }) 
     };
     const body = { routing_key: values.text("routing_key"), arguments: values.object("arguments") };
     const path = values.text("type") === "exchange" ? TO_EXCHANGE : TO_QUEUE;
-    await send("post", path, params, { body });
+    await send("post", path, params, { body, only: "absent" });
     return "The binding was added.";
   };
   return (

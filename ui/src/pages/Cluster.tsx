@@ -4,7 +4,7 @@ import { Action } from "../components/dialog";
 import { Input } from "../components/fields";
 import type { Values } from "../components/form";
 import { Card, Page } from "../components/layout";
-import { Empty, Loaded } from "../components/status";
+import { Empty, Loaded, Notice } from "../components/status";
 import { Table } from "../components/Table";
 import { Badge, Count, Stat } from "../components/values";
 import * as format from "../format";
@@ -13,6 +13,9 @@ import { FaultyLinks, faultLabel } from "./ClusterFaults";
 import { Placement } from "./ClusterPlacement";
 
 type Member = Schemas["Member"];
+
+/** With fewer, the nodes that remain after a failure are no majority. */
+const NODES_MIN = 3;
 
 export function Cluster() {
   const cluster = useApi("/api/tanda/cluster", {});
@@ -45,6 +48,9 @@ function Members({ cluster }: { cluster: Schemas["Cluster"] }) {
     reported(node, ms == null ? "–" : `${ms} ms`);
   return (
     <>
+      <TooFewNodes count={cluster.nodes.length}>
+        With three nodes, a majority remains when one fails.
+      </TooFewNodes>
       <div class="card stats">
         <Stat
           label="Meta leader"
@@ -103,7 +109,9 @@ function Members({ cluster }: { cluster: Schemas["Cluster"] }) {
                 cell: (it) => (
                   <>
                     {(it.draining || hasSuccessor(it)) && <Drain node={it} />}
-                    {hasSuccessor(it) && <Remove id={String(it.id)} />}
+                    {hasSuccessor(it) && (
+                      <Remove id={String(it.id)} remaining={cluster.nodes.length - 1} />
+                    )}
                   </>
                 ),
               },
@@ -114,6 +122,18 @@ function Members({ cluster }: { cluster: Schemas["Cluster"] }) {
       {cluster.faulty_links.length > 0 && <FaultyLinks links={cluster.faulty_links} />}
       {cluster.groups.length > 0 && <Placement cluster={cluster} />}
     </>
+  );
+}
+
+function TooFewNodes({ count, children }: { count: number; children: string }) {
+  if (count === 0 || count >= NODES_MIN) return null;
+  return (
+    <Notice
+      tone="warning"
+      title={`A cluster of ${format.plural(count, "node")} survives no failure.`}
+    >
+      <p>{children}</p>
+    </Notice>
   );
 }
 
@@ -162,7 +182,7 @@ function Drain({ node: { id, draining } }: { node: Member }) {
   );
 }
 
-function Remove({ id }: { id: string }) {
+function Remove({ id, remaining }: { id: string; remaining: number }) {
   const run = async (values: Values) => {
     if (values.text("id") !== id) throw new Error(`Type “${id}” to confirm.`);
     await send("delete", "/api/tanda/cluster/nodes/{id}", { id });
@@ -170,9 +190,12 @@ function Remove({ id }: { id: string }) {
   };
   return (
     <Action label="Remove" title={`Remove node ${id}?`} run={run} danger>
+      <TooFewNodes count={remaining}>
+        If a remaining node then stops, all queues are unavailable. Add another node first.
+      </TooFewNodes>
       <p>
-        The node's replicas are first copied to other nodes. It then stops serving clients, and can
-        rejoin only with an empty data directory.
+        {remaining >= NODES_MIN && "The node's replicas are first copied to other nodes. "}
+        The node stops serving clients, and can rejoin only with an empty data directory.
       </p>
       <Input name="id" label="Type its number to confirm" required />
     </Action>

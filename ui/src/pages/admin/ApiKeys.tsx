@@ -126,7 +126,11 @@ function GrantFields({ grants = [] }: { grants?: Key["grants"] }) {
 }
 
 function grantsOf(values: Values): Key["grants"] {
-  const lines = (kind: string) => values.text(kind).split(/\r?\n/).filter(Boolean);
+  const lines = (kind: string) =>
+    values
+      .text(kind)
+      .split(/\s*\n\s*/)
+      .filter(Boolean);
   return Object.keys(KINDS).flatMap((kind) => lines(kind).map((pattern) => ({ kind, pattern })));
 }
 

@@ -73,14 +73,10 @@ function Share({ of: { limit, used } }: { of: Limit }) {
 
 function Edit({ kind, name: owner, limits }: Subject & { limits: Limit[] }) {
   const run = async (values: Values) => {
-    const path = `/api/${kind}-limits/{${kind}}/{name}` as "/api/key-limits/{key}/{name}";
-    for (const { name, limit } of limits) {
-      const value = values.number(name);
-      if (value === (limit ?? undefined)) continue;
-      const params = { key: owner, [kind]: owner, name };
-      if (value === undefined) await send("delete", path, params);
-      else await send("put", path, params, { body: { value } });
-    }
+    const changed = limits.filter((it) => values.number(it.name) !== (it.limit ?? undefined));
+    const entries = changed.map(({ name }) => [name, values.number(name) ?? null]);
+    const body = { limits: Object.fromEntries(entries) };
+    await send("patch", "/api/tanda/quotas/{kind}/{name}", { kind, name: owner }, { body });
     return "The quota was saved.";
   };
   return (

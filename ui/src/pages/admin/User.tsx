@@ -82,18 +82,13 @@ function Permissions({ name }: { name: string }) {
 function Grant({ user, old }: { user: string; old?: Permission }) {
   const run = async (values: Values) => {
     const vhost = old?.vhost ?? values.text("vhost");
-    // A PUT would replace narrow permissions with the form's defaults.
-    const existing = old
-      ? []
-      : itemsOf(await send("get", "/api/users/{name}/permissions", { name: user }));
-    if (existing.some((it) => it.vhost === vhost))
-      throw new Error(`${user} already has permissions in ${vhost}. Edit them instead.`);
     const body = {
       configure: values.text("configure"),
       write: values.text("write"),
       read: values.text("read"),
     };
-    await send("put", "/api/permissions/{vhost}/{user}", { vhost, user }, { body });
+    const only = old ? "present" : "absent";
+    await send("put", "/api/permissions/{vhost}/{user}", { vhost, user }, { body, only });
     return "The permissions were saved.";
   };
   const title = `Permissions of ${user}${old ? ` in ${old.vhost}` : ""}`;

@@ -1,6 +1,5 @@
 import { send } from "../../api/client";
 import type { UserInfo } from "../../api/objects";
-import { itemsOf } from "../../api/polling";
 import { Action } from "../../components/dialog";
 import { Input } from "../../components/fields";
 import type { Values } from "../../components/form";
@@ -10,8 +9,7 @@ import { Empty } from "../../components/status";
 import { Badge, Link } from "../../components/values";
 import { navigate } from "../../state/route";
 import { ConnectionLosses } from "../ConnectionLosses";
-
-const KNOWN_TAGS = ["administrator", "monitoring", "management", "policymaker", "impersonator"];
+import { TagFields, tagsOf } from "./TagFields";
 
 export function Users() {
   return (
@@ -47,17 +45,11 @@ export function Tags({ tags }: { tags: string[] }) {
 export function EditUser({ user }: { user?: UserInfo }) {
   const run = async (values: Values) => {
     const name = user?.name ?? values.text("name");
-    if (!user) {
-      // A PUT would replace the password of an existing user without a warning.
-      const query = { name, columns: "name" };
-      const existing = itemsOf(await send("get", "/api/users", {}, { query }));
-      if (existing.some((it) => it.name === name))
-        throw new Error(`The user ${name} already exists.`);
-    }
-    const tags = values.list("tags");
-    tags.forEach(checkTag);
-    const body = { tags, password: values.exact("password") || undefined };
-    await send("put", "/api/users/{name}", { name }, { body });
+    const body = {
+      tags: tagsOf(values, user?.tags),
+      password: values.exact("password") || undefined,
+    };
+    await send("put", "/api/users/{name}", { name }, { body, only: user ? "present" : "absent" });
     navigate("users", name);
     return "The user was saved.";
   };
@@ -83,20 +75,7 @@ export function EditUser({ user }: { user?: UserInfo }) {
         }
       />
       {user && <ConnectionLosses of={{ user: user.name }} />}
-      <Input
-        name="tags"
-        label="Tags"
-        hint="Separated by commas. This UI needs management, policymaker, monitoring or administrator."
-        initial={user?.tags.join(", ")}
-      />
+      <TagFields tags={user?.tags} />
     </Action>
   );
-}
-
-/** Refuses a misspelled tag, which the broker would store although it grants nothing. */
-function checkTag(tag: string) {
-  const lower = tag.toLowerCase();
-  if (lower !== tag && KNOWN_TAGS.includes(lower))
-    throw new Error(`The tag "${tag}" would grant nothing. Use "${lower}".`);
-  if (/\s/.test(tag)) throw new Error(`The tag "${tag}" has a space. Separate tags with commas.`);
 }

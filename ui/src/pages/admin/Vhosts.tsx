@@ -1,16 +1,16 @@
 import { send } from "../../api/client";
 import type { VhostInfo } from "../../api/objects";
-import { itemsOf } from "../../api/polling";
 import { Action } from "../../components/dialog";
 import { Input, Select } from "../../components/fields";
 import type { Values } from "../../components/form";
 import { Page } from "../../components/layout";
 import { PagedTable } from "../../components/PagedTable";
-import { type Plan, PlannedAction } from "../../components/PlannedAction";
+import { PlannedAction } from "../../components/PlannedAction";
 import { Empty, Notice } from "../../components/status";
 import { Count, Link } from "../../components/values";
 import * as format from "../../format";
 import { account } from "../../state/session";
+import { countedDeletion } from "../countedDeletion";
 import { Tags } from "./Users";
 
 export function Vhosts() {
@@ -57,13 +57,8 @@ function Edit({ vhost }: { vhost?: VhostInfo }) {
       default_queue_type: values.text("type"),
     };
     const name = vhost?.name ?? values.text("name");
-    // A PUT would replace the default queue type of an existing one without a warning.
-    const existing = vhost
-      ? []
-      : itemsOf(await send("get", "/api/vhosts", {}, { query: { name, columns: "name" } }));
-    if (existing.some((it) => it.name === name))
-      throw new Error(`The virtual host ${name} already exists.`);
-    await send("put", "/api/vhosts/{name}", { name }, { body });
+    const only = vhost ? "present" : "absent";
+    await send("put", "/api/vhosts/{name}", { name }, { body, only });
     return "The virtual host was saved.";
   };
   const label = vhost ? "Edit" : "Add virtual host";
@@ -82,8 +77,9 @@ function Edit({ vhost }: { vhost?: VhostInfo }) {
         <Select
           name="type"
           label="Default queue type"
-          options={["classic", "quorum"]}
-          initial={vhost?.default_queue_type}
+          options={["", "classic", "quorum"]}
+          placeholder="the broker's default"
+          initial={vhost?.metadata.default_queue_type ?? ""}
         />
       </div>
     </Action>
@@ -93,25 +89,27 @@ function Edit({ vhost }: { vhost?: VhostInfo }) {
 function Delete({ name }: { name: string }) {
   // The broker keeps the default virtual host, and the one that Fila serves.
   if (name === "/" || name === account().grants_vhost) return null;
-  const run = async (values: Values) => {
-    if (values.text("name") !== name) throw new Error(`Type “${name}” to confirm.`);
-    await send("delete", "/api/vhosts/{name}", { name });
-    return "The virtual host was deleted.";
-  };
-  const plan = async (): Promise<Plan> => {
-    const vhost = await send("get", "/api/vhosts/{name}", { name });
-    const effects = (
-      <>
-        <p>
-          Deleting the virtual host removes <strong>{format.plural(vhost.messages, "job")}</strong>,
-          including dead letters, and all its queues, exchanges, policies and stored keys. The
-          broker revokes the API keys bound to it, and closes its connections. You cannot undo this.
-        </p>
-        <Uncounted vhost={vhost} />
-        <Input name="name" label="Type its name to confirm" required />
-      </>
-    );
-    return { effects, run };
-  };
+  const plan = () =>
+    countedDeletion({
+      count: () => send("get", "/api/vhosts/{name}", { name }),
+      describe: (vhost) => (
+        <>
+          <p>
+            Deleting the virtual host removes{" "}
+            <strong>{format.plural(vhost.messages, "job")}</strong>, including dead letters, and all
+            its queues, exchanges, policies and stored keys. The broker revokes the API keys bound
+            to it, and closes its connections. You cannot undo this.
+          </p>
+          <Uncounted vhost={vhost} />
+          <Input name="name" label="Type its name to confirm" required />
+        </>
+      ),
+      async run(limit, values) {
+        if (values.text("name") !== name.trim()) throw new Error(`Type “${name}” to confirm.`);
+        const query = { "if-jobs-at-most": limit?.messages };
+        await send("delete", "/api/vhosts/{name}", { name }, { query });
+        return "The virtual host was deleted.";
+      },
+    });
   return <PlannedAction label="Delete" title={`Delete ${name}?`} plan={plan} danger />;
 }

@@ -1,16 +1,14 @@
-import { send } from "../../api/client";
 import type { ExchangeInfo } from "../../api/objects";
 import { useApi } from "../../api/polling";
-import { Action } from "../../components/dialog";
 import { Card, Page } from "../../components/layout";
 import { PagedTable } from "../../components/PagedTable";
 import { Empty, Loaded } from "../../components/status";
 import { Table } from "../../components/Table";
 import { Badge, Count, Pairs, Stat, Time } from "../../components/values";
 import * as format from "../../format";
-import { navigate } from "../../state/route";
 import { Bind, bindingColumns, bindingKey } from "../Bindings";
 import { Publish } from "../Publish";
+import { DeleteExchange } from "./DeleteExchange";
 import { RouteTester } from "./RouteTester";
 
 type Id = { vhost: string; name: string };
@@ -25,7 +23,7 @@ export function Exchange(id: Id) {
     <>
       {mayBind && <Bind vhost={vhost} source={name} />}
       {access?.write && !data.internal && <Publish vhost={vhost} exchange={name} />}
-      {access?.configure && !name.startsWith("amq.") && <Delete {...id} />}
+      {access?.configure && !name.startsWith("amq.") && <DeleteExchange {...id} />}
     </>
   );
   return (
@@ -90,21 +88,5 @@ function Traits({ exchange }: { exchange: ExchangeInfo }) {
       {exchange.policy && <Badge tone="info">policy {exchange.policy}</Badge>}
       {Object.keys(exchange.arguments ?? {}).length > 0 && <Pairs of={exchange.arguments} />}
     </div>
-  );
-}
-
-function Delete(id: Id) {
-  const run = async () => {
-    await send("delete", "/api/exchanges/{vhost}/{name}", id);
-    navigate("exchanges");
-    return "The exchange was deleted.";
-  };
-  return (
-    <Action label="Delete" title={`Delete ${id.name}?`} run={run} danger>
-      <p>
-        Its bindings are removed too, and clients that publish to it will get an error. No queue
-        loses a stored message.
-      </p>
-    </Action>
   );
 }

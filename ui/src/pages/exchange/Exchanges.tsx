@@ -72,7 +72,7 @@ function CreateExchange() {
       internal: values.has("internal"),
       arguments: values.object("arguments"),
     };
-    await send("put", "/api/exchanges/{vhost}/{name}", { vhost, name }, { body });
+    await send("put", "/api/exchanges/{vhost}/{name}", { vhost, name }, { body, only: "absent" });
     navigate("exchanges", vhost, name);
     return "The exchange was created.";
   };

@@ -1,7 +1,6 @@
-// Sets or deletes a policy, after a preview of the queues that the change affects.
+// Sets or deletes a policy, after a preview of the queues and exchanges that the change affects.
 
 import { type Schemas, send } from "../../api/client";
-import { itemsOf } from "../../api/polling";
 import { Input, Select } from "../../components/fields";
 import type { Values } from "../../components/form";
 import { type Plan, PlannedAction } from "../../components/PlannedAction";
@@ -40,12 +39,8 @@ export function EditPolicy({
       priority: values.number("priority") ?? 0,
       definition: readDefinition(values, keys, stored),
     };
-    const existing = policy ? [] : itemsOf(await send("get", kind.ofVhost, { vhost }));
-    if (existing.some((it) => it.name === name)) {
-      throw new Error(`The ${kind.noun} “${name}” exists. Edit it, or choose another name.`);
-    }
     return planOf(await send("post", kind.trySet, { vhost, name }, { body }), async () => {
-      await send("put", kind.one, { vhost, name }, { body });
+      await send("put", kind.one, { vhost, name }, { body, only: policy ? "present" : "absent" });
       return `The ${kind.noun} was saved.`;
     });
   };
@@ -106,34 +101,56 @@ export function DeletePolicy({ kind, policy }: { kind: Kind; policy: Policy }) {
   return <PlannedAction label="Delete" title={`Delete ${id.name}?`} plan={plan} danger />;
 }
 
-/** The names are no links, because leaving the page would discard the form. */
 function planOf(dryRun: Schemas["PolicyDryRun"], run: Plan["run"]): Plan {
-  const { queues, queue_count: count, losses, hidden_queues: hidden } = dryRun;
-  const name = (text: string | null) => (text ? <p>{text}</p> : <span class="muted">none</span>);
+  const { queues, queue_count, exchanges, exchange_count, losses, hidden_queues: hidden } = dryRun;
   const effects = (
     <>
-      {queues.length > 0 && (
-        <div class="affected">
-          <Table
-            rows={queues}
-            rowKey={(it) => it.name}
-            columns={[
-              { label: "Queue", cell: (it) => <span class="name">{it.name}</span> },
-              { label: "Policy now", minor: true, cell: (it) => name(it.policy_before) },
-              { label: "Policy after", cell: (it) => name(it.policy_after) },
-              { label: "Jobs", numeric: true, cell: (it) => <Count value={it.messages} /> },
-            ]}
-            empty={null}
-          />
-        </div>
+      <Affected noun="Queue" rows={queues} count={queue_count} />
+      <Affected noun="Exchange" rows={exchanges} count={exchange_count} />
+      {queue_count + exchange_count === 0 && (
+        <p>
+          The change affects <strong>nothing</strong>. No queue or exchange that you may see
+          matches, or other policies take precedence.
+        </p>
       )}
-      <p>
-        The change affects <strong>{format.plural(count, "queue")}</strong>.
-        {count > queues.length && ` The table shows the first ${queues.length}.`}
-        {count === 0 && " No queue that you may see matches, or other policies take precedence."}
-      </p>
       <Losses losses={losses} hidden={hidden} />
     </>
   );
   return { effects, run, danger: losses.length + hidden > 0 };
+}
+
+/** The names are no links, because leaving the page would discard the form. */
+function Affected(props: {
+  noun: "Queue" | "Exchange";
+  rows: (Schemas["AffectedExchange"] & { messages?: number })[];
+  count: number;
+}) {
+  const { noun, rows, count } = props;
+  if (count === 0) return null;
+  const name = (text: string | null) => (text ? <p>{text}</p> : <span class="muted">none</span>);
+  return (
+    <>
+      <div class="affected">
+        <Table
+          rows={rows}
+          rowKey={(it) => it.name}
+          columns={[
+            { label: noun, cell: (it) => <span class="name">{it.name}</span> },
+            { label: "Policy now", minor: true, cell: (it) => name(it.policy_before) },
+            { label: "Policy after", cell: (it) => name(it.policy_after) },
+            noun === "Queue" && {
+              label: "Jobs",
+              numeric: true,
+              cell: (it) => <Count value={it.messages} />,
+            },
+          ]}
+          empty={null}
+        />
+      </div>
+      <p>
+        The change affects <strong>{format.plural(count, noun.toLowerCase())}</strong>.
+        {count > rows.length && ` The table shows the first ${rows.length}.`}
+      </p>
+    </>
+  );
 }

@@ -1,11 +1,11 @@
-// A button that counts messages with a dry run, and then redrives or removes at most that number.
+// A button that counts messages with a dry run, and then redrives or removes only those.
 
 import type { ComponentChildren } from "preact";
 import type { Values } from "../../components/form";
 import { type Plan, PlannedAction } from "../../components/PlannedAction";
 import * as format from "../../format";
 import { ForgetKey, forgetsKey } from "./ForgetKey";
-import { countOf, type Filter, type JobKind, REMOVAL, runJob } from "./jobs";
+import { countOf, type Filter, type Job, type JobKind, REMOVAL, runJob } from "./jobs";
 import type { QueueId } from "./Queue";
 import { describeCount, JobDetails } from "./RecentJobs";
 
@@ -26,8 +26,13 @@ export function JobAction(props: {
 }) {
   const { label, title, primary, kind, queue, filter } = props;
   const danger = kind === REMOVAL;
-  const run = async (count: number, values: Values) => {
-    const body = { filter, count, forget_key: forgetsKey(values) };
+  const run = async (counted: Job, values: Values) => {
+    const body = {
+      filter,
+      count: countOf(counted),
+      before: counted.tail,
+      forget_key: forgetsKey(values),
+    };
     const job = await runJob(kind, queue, body, AbortSignal.timeout(WAIT_MS));
     if (job.state === "running") return `The ${kind.noun} continues in the background.`;
     props.onDone?.();
@@ -48,7 +53,7 @@ export function JobAction(props: {
         {danger && countOf(job) > 0 && <ForgetKey />}
       </>
     );
-    return { effects, run: countOf(job) > 0 ? (values) => run(countOf(job), values) : undefined };
+    return { effects, run: countOf(job) > 0 ? (values) => run(job, values) : undefined };
   };
   return <PlannedAction {...{ label, title, primary, danger, plan }} />;
 }

@@ -39,7 +39,13 @@ export const countOf = (job: Job) => ("moved" in job ? job.moved : job.removed);
 export async function runJob(
   kind: JobKind,
   queue: QueueId,
-  body: { filter: Filter; count?: number; dry_run?: boolean; forget_key?: boolean },
+  body: {
+    filter: Filter;
+    count?: number;
+    before?: string | null;
+    dry_run?: boolean;
+    forget_key?: boolean;
+  },
   signal?: AbortSignal,
 ): Promise<Job> {
   let job: Job = await send("post", kind.all, queue, { body });
