@@ -142,7 +142,7 @@ test("a completed job is found by its key, and its ID explains how to track jobs
   assert.equal(await page.getByText("No jobs found").count(), 0);
   await page.getByLabel("ID", { exact: true }).fill(completed);
   await ui.button("Search").click();
-  await page.getByText("The job may also have left billing").waitFor();
+  await page.getByText("The job may also have left the queue").waitFor();
   await ui.go("queues", "/", "billing", "messages", completed);
   await page.getByText("The job has left billing, or never existed.").waitFor();
   await page.getByText(/^The broker has no history of it since/).waitFor();

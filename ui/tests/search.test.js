@@ -118,6 +118,19 @@ test("the address has the whole search, and a job's page shows its key", async (
   await shows("No jobs found");
 });
 
+test("an ended job is not passed off as another tenant's", async () => {
+  await create("own");
+  await create("shared", "--dedup-key=idempotency-key");
+  for (const queue of ["own", "shared"]) {
+    await send(queue, { key: "k6", track: true });
+    await cli("consume", queue, "--count=1", "--ack");
+  }
+  await search("own", { ID: "k6", Tenant: "acme" });
+  await shows("No jobs found");
+  await search("shared", { ID: "k6", Tenant: "acme" });
+  await shows("This may be another job with the same key.");
+});
+
 test("the key, type and tenant find the report of an ended job", async () => {
   await create("brief", "--dedup-window=1ms");
   await create("lasting");

@@ -18,19 +18,11 @@ export function Departed(props: { queue: QueueId; error: ApiError; wasSeen: bool
         <Sentence text={`The broker has no history of it${since}.`} />
       </p>
       <p class="muted">
-        <TrackingHint queue={queue} />
+        To track a job, send it with an idempotency key or the option <code>track</code>, and search
+        for its key or handle in <a href={queueHref(queue, "messages")}>the Jobs tab</a>. With{" "}
+        <a href={queueHref(queue, "settings")}>the setting</a> <code>history: all</code>, a queue
+        also keeps the timelines of its recent successful jobs.
       </p>
     </Notice>
-  );
-}
-
-export function TrackingHint({ queue }: { queue: QueueId }) {
-  return (
-    <>
-      To track a job, send it with an idempotency key or the option <code>track</code>, and search
-      for its key or handle in <a href={queueHref(queue, "messages")}>the Jobs tab</a>. With{" "}
-      <a href={queueHref(queue, "settings")}>the setting</a> <code>history: all</code>, a queue also
-      keeps the timelines of its recent successful jobs.
-    </>
   );
 }

@@ -6,7 +6,6 @@ import { generation, type Resource } from "../../api/polling";
 import { Empty, Loaded, Notice, Warnings } from "../../components/status";
 import { useStore } from "../../state/store";
 import type { QueueId } from "../queue/Queue";
-import { TrackingHint } from "./Departed";
 import { FoundMessage } from "./FoundMessage";
 import { type Job, Lookup, type Wanted } from "./lookup";
 
@@ -54,7 +53,7 @@ export function LookupResult(props: {
             )}
           </div>
         ) : (
-          props.children(<NotFound queue={queue} wanted={wanted} gaps={[...gaps]} />)
+          props.children(<NotFound wanted={wanted} gaps={[...gaps]} />)
         )
       }
     </Loaded>
@@ -62,7 +61,7 @@ export function LookupResult(props: {
 }
 
 /** The broker finds a key only together with the tenant and, for a named job, the type. */
-function NotFound({ queue, wanted, gaps }: { queue: QueueId; wanted: Wanted; gaps: string[] }) {
+function NotFound({ wanted, gaps }: { wanted: Wanted; gaps: string[] }) {
   return (
     <div role="status">
       {gaps.length > 0 && (
@@ -76,8 +75,8 @@ function NotFound({ queue, wanted, gaps }: { queue: QueueId; wanted: Wanted; gap
       >
         {!wanted.tenant && <strong>If the job has a tenant, enter it. </strong>}
         {!wanted.type && <strong>If it is a named job, enter its type. </strong>}
-        The job may also have left {queue.name}, which remembers its key only for the dedup-window.{" "}
-        <TrackingHint queue={queue} />
+        The job may also have left the queue, which then remembers its key only for the
+        dedup-window.
       </Empty>
     </div>
   );
