@@ -11,7 +11,10 @@ let timer = 0;
 export function toast(text: string) {
   message.set(text);
   clearTimeout(timer);
-  timer = window.setTimeout(() => message.set(""), SHOWN_MS + text.length * READING_MS_PER_CHARACTER);
+  timer = window.setTimeout(
+    () => message.set(""),
+    SHOWN_MS + text.length * READING_MS_PER_CHARACTER,
+  );
 }
 
 export function ToastHost() {

@@ -2,7 +2,6 @@ import { request, urlOf } from "../api/client";
 import { Action } from "../components/dialog";
 import { Input } from "../components/fields";
 import type { Values } from "../components/form";
-import { navigate } from "../state/route";
 import { account } from "../state/session";
 import { ConnectionLosses } from "./ConnectionLosses";
 
@@ -15,8 +14,7 @@ export function CloseConnection(props: { name: string; user: string; next: strin
     const reason = String.fromCharCode(...new TextEncoder().encode(values.text("reason")));
     const init = { method: "DELETE", headers: { "x-reason": reason } };
     await request(urlOf("/api/connections/{name}", { name }), init);
-    navigate(...next);
-    return "The connection was closed.";
+    return { notice: "The connection was closed.", page: next };
   };
   return (
     <Action label="Close connection" title="Close this connection?" run={run} danger>

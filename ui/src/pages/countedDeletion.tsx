@@ -2,6 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import { ApiError } from "../api/client";
+import type { Outcome } from "../components/dialog";
 import { Checkbox } from "../components/fields";
 import type { Values } from "../components/form";
 import type { Plan } from "../components/PlannedAction";
@@ -11,7 +12,7 @@ export async function countedDeletion<Counts>(deletion: {
   count(): Promise<Counts>;
   describe(counts: Counts): ComponentChildren;
   /** `limit` is absent if the user accepts any number of jobs. */
-  run(limit: Counts | undefined, values: Values): Promise<string>;
+  run(limit: Counts | undefined, values: Values): Promise<Outcome>;
 }): Promise<Plan> {
   const first = await deletion.count();
   const shown = createStore(first);

@@ -44,7 +44,11 @@ function Shell({ account }: { account: Account }) {
       <main ref={main} tabIndex={-1}>
         <Banners />
         <PartialNotice />
-        <CurrentPage key={[page, vhost, account.name].join()} account={account} segments={segments} />
+        <CurrentPage
+          key={[page, vhost, account.name].join()}
+          account={account}
+          segments={segments}
+        />
       </main>
       <DialogHost />
       <ToastHost />

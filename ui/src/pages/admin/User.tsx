@@ -8,7 +8,6 @@ import type { Values } from "../../components/form";
 import { Card, Page } from "../../components/layout";
 import { Empty, Loaded } from "../../components/status";
 import { Table } from "../../components/Table";
-import { navigate } from "../../state/route";
 import { ConnectionLosses } from "../ConnectionLosses";
 import { Quota } from "./Quota";
 import { EditUser, Tags } from "./Users";
@@ -121,8 +120,7 @@ function Clear({ permission }: { permission: Permission }) {
 function Delete({ name }: { name: string }) {
   const run = async () => {
     await send("delete", "/api/users/{name}", { name });
-    navigate("users");
-    return "The user was deleted.";
+    return { notice: "The user was deleted.", page: ["users"] };
   };
   return (
     <Action label="Delete" title={`Delete ${name}?`} run={run} danger>

@@ -7,7 +7,6 @@ import { Page } from "../../components/layout";
 import { PagedTable } from "../../components/PagedTable";
 import { Empty } from "../../components/status";
 import { Badge, Link } from "../../components/values";
-import { navigate } from "../../state/route";
 import { ConnectionLosses } from "../ConnectionLosses";
 import { TagFields, tagsOf } from "./TagFields";
 
@@ -50,8 +49,7 @@ export function EditUser({ user }: { user?: UserInfo }) {
       password: values.exact("password") || undefined,
     };
     await send("put", "/api/users/{name}", { name }, { body, only: user ? "present" : "absent" });
-    navigate("users", name);
-    return "The user was saved.";
+    return { notice: "The user was saved.", page: ["users", name] };
   };
   const label = user ? "Edit" : "Add user";
   return (

@@ -4,15 +4,13 @@ import { send } from "../../api/client";
 import { type Plan, PlannedAction } from "../../components/PlannedAction";
 import { Notice } from "../../components/status";
 import * as format from "../../format";
-import { navigate } from "../../state/route";
 
 const SHOWN = 20;
 
 export function DeleteExchange(id: { vhost: string; name: string }) {
   const run = async () => {
     await send("delete", "/api/exchanges/{vhost}/{name}", id);
-    navigate("exchanges");
-    return "The exchange was deleted.";
+    return { notice: "The exchange was deleted.", page: ["exchanges"] };
   };
   const plan = async (): Promise<Plan> => {
     const query = { dependents: true };

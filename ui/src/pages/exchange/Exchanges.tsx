@@ -6,7 +6,7 @@ import { Page } from "../../components/layout";
 import { PagedTable } from "../../components/PagedTable";
 import { Empty } from "../../components/status";
 import { Badge, Count, Link, Rate } from "../../components/values";
-import { href, navigate } from "../../state/route";
+import { href } from "../../state/route";
 import { account } from "../../state/session";
 import { scoped, useVhostColumn } from "../scope";
 
@@ -73,8 +73,7 @@ function CreateExchange() {
       arguments: values.object("arguments"),
     };
     await send("put", "/api/exchanges/{vhost}/{name}", { vhost, name }, { body, only: "absent" });
-    navigate("exchanges", vhost, name);
-    return "The exchange was created.";
+    return { notice: "The exchange was created.", page: ["exchanges", vhost, name] };
   };
   return (
     <Action label="Create exchange" submit="Create" title="Create an exchange" run={run} primary>

@@ -5,7 +5,6 @@ import { send } from "../../api/client";
 import { Action } from "../../components/dialog";
 import type { Values } from "../../components/form";
 import { PlannedAction } from "../../components/PlannedAction";
-import { navigate } from "../../state/route";
 import { ForgetKey, forgetsKey } from "../queue/ForgetKey";
 import { JobAction } from "../queue/JobAction";
 import { REDRIVE } from "../queue/jobs";
@@ -41,7 +40,7 @@ export function MessageActions({ keepsId, cancelsById, ...props }: Props) {
           queue={queue}
           filter={{ id }}
           count={1}
-          onDone={() => keepsId && navigate("queues", queue.vhost, origin, "messages", id)}
+          page={keepsId ? ["queues", queue.vhost, origin, "messages", id] : undefined}
           primary
         >
           <p>The consumers of {origin} receive the job again.</p>

@@ -8,7 +8,6 @@ import { Table } from "../../components/Table";
 import { Count } from "../../components/values";
 import * as format from "../../format";
 import { scope, vhostNames } from "../../state/preferences";
-import { navigate } from "../../state/route";
 import { useStore } from "../../state/store";
 import { Losses } from "../Losses";
 import type { Spec } from "../queue/settingValues";
@@ -95,8 +94,7 @@ export function DeletePolicy({ kind, policy }: { kind: Kind; policy: Policy }) {
   const plan = async () =>
     planOf(await send("post", kind.tryClear, id), async () => {
       await send("delete", kind.one, id);
-      navigate("policies");
-      return `The ${kind.noun} was deleted.`;
+      return { notice: `The ${kind.noun} was deleted.`, page: ["policies"] };
     });
   return <PlannedAction label="Delete" title={`Delete ${id.name}?`} plan={plan} danger />;
 }

@@ -20,7 +20,8 @@ export function JobAction(props: {
   queue: QueueId;
   filter: Filter;
   count?: number;
-  onDone?(): void;
+  /** The page to show once the task has ended. */
+  page?: string[];
   /** Describes the messages that the filter selects. */
   children: ComponentChildren;
 }) {
@@ -35,8 +36,8 @@ export function JobAction(props: {
     };
     const job = await runJob(kind, queue, body, AbortSignal.timeout(WAIT_MS));
     if (job.state === "running") return `The ${kind.noun} continues in the background.`;
-    props.onDone?.();
-    return `${describeCount(job)}${job.skipped ? `, ${format.count(job.skipped)} skipped` : ""}.`;
+    const skipped = job.skipped ? `, ${format.count(job.skipped)} skipped` : "";
+    return { notice: `${describeCount(job)}${skipped}.`, page: props.page };
   };
   const plan = async (_: unknown, signal: AbortSignal): Promise<Plan> => {
     const job = await runJob(kind, queue, { filter, count: props.count, dry_run: true }, signal);

@@ -6,7 +6,6 @@ import { isRunning, type QueueInfo } from "../../api/objects";
 import type { Values } from "../../components/form";
 import { type Plan, PlannedAction } from "../../components/PlannedAction";
 import * as format from "../../format";
-import { navigate } from "../../state/route";
 import { countedDeletion } from "../countedDeletion";
 import { ForgetKey, forgetsKey } from "./ForgetKey";
 import type { QueueId } from "./Queue";
@@ -61,8 +60,7 @@ export function Delete({ queue }: { queue: QueueId }) {
           "if-dead-letters-at-most": limit?.deadLetters?.count,
         };
         await send("delete", "/api/queues/{vhost}/{name}", queue, { query });
-        navigate("queues");
-        return "The queue was deleted.";
+        return { notice: "The queue was deleted.", page: ["queues"] };
       },
     });
   return <PlannedAction label="Delete" title={`Delete ${queue.name}?`} plan={plan} danger />;
