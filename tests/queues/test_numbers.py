@@ -93,8 +93,9 @@ def test_three_nodes_have_the_same_numbers_and_invent_no_zero(cluster: Cluster) 
     with Clients(cluster.nodes[1]) as clients:
         fail_three(clients, "jobs")
         for node in cluster.nodes:
-            totals = failures(node, "jobs")
-            assert (totals[0], totals[-1]) == (0, 3)
+            # A node that joined an instant ago needs another node's first sample.
+            until(lambda node=node: failures(node, "jobs")[:1] == [0], "the history starts at zero")
+            assert failures(node, "jobs")[-1] == 3
         check_variants(clients, "api")
         check_pauses(clients, "mail")
     for node in cluster.nodes:

@@ -153,7 +153,7 @@ async fn read(
         let request = admin_call::ThrottleStats { name, top_buckets };
         return Ok(state.client.ask(request).await?.ok());
     };
-    (state.client).require(Feature::TenantPauses, "selecting a throttle by its key")?;
+    (state.client).require(Feature::ThrottleVariants, "selecting a throttle by its key")?;
     let request = ShowThrottleVariant {
         name,
         variant,

@@ -27,6 +27,7 @@ use crate::http::queries::scan::QueueScan;
 const INTERVAL_STEP_MS: u64 = 5000;
 const QUEUES_PER_STEP: usize = 8000;
 const INTERVAL_MS_MAX: u64 = 60_000;
+const RETRY_MS: u64 = 100;
 /// A slice takes a shard about a millisecond, so even during a round it is mostly free.
 const SLICE_PAUSE: Duration = Duration::from_millis(20);
 /// More queues are observed on another thread, where they delay no connection's task.
@@ -75,6 +76,12 @@ impl Round {
         seen_at >= self.previous_started_at && seen_at.until(now) <= 3 * self.interval_ms
     }
 
+    /// Whether a cluster is still forming. Its first queues are known to be new only after a
+    /// complete round.
+    fn is_premature(&self, monitor: &Monitor) -> bool {
+        !self.is_complete && self.queues == 0 && monitor.deps.clock.uptime_ms() < INTERVAL_MS_MAX
+    }
+
     pub(super) fn next_interval_ms(&self, monitor: &Monitor) -> u64 {
         // A condition needs a few samples within the threshold.
         let step_ms = INTERVAL_STEP_MS.min(monitor.attention.threshold_ms / 2);
@@ -117,15 +124,20 @@ impl Sampler {
                     self.round.complete_groups.insert(group);
                 }
             }
-            self.round.is_complete =
-                scan.is_complete() && self.round.complete_groups.len() == groups.len();
+            // A node that is joining may not know the groups yet.
+            self.round.is_complete = scan.view.as_ref().is_none_or(|it| !it.groups.is_empty())
+                && scan.is_complete()
+                && self.round.complete_groups.len() == groups.len();
             self.notify(|monitor, round| {
                 monitor.queue_history.on_round_end(round);
                 monitor.attention.on_round_end(round);
             })
             .await;
             interval_ms = self.round.next_interval_ms(&monitor);
-            let next = Millis(self.round.started_at.0 + interval_ms);
+            let next = match self.round.is_premature(&monitor) {
+                true => monitor.deps.clock.now().after_ms(RETRY_MS),
+                false => Millis(self.round.started_at.0 + interval_ms),
+            };
             sleep_until(monitor.deps.clock.instant_of(next).into()).await;
         }
     }
