@@ -45,8 +45,10 @@ def send_on_threads(send: Callable[[Job], object], threads: int) -> None:
 
     sent = 0
     with ThreadPoolExecutor(threads) as pool:
+        # A script, or a default worker of gunicorn, sends from the main thread.
+        run = map if threads == 1 else pool.map
         for senders in commands():
-            sent += sum(pool.map(sender, senders))
+            sent += sum(run(sender, senders))
             print(sent, flush=True)
 
 
