@@ -68,7 +68,7 @@ def test_threads_that_finish_together_share_a_request(packets: list[list[int]]) 
     barrier = threading.Barrier(JOBS + 1)
     with queue_peer(JOBS) as peer, fila.Client(peer.address) as client:
         client.consumer.work("jobs", lambda _: barrier.wait(TIMEOUT), concurrency=JOBS)
-        [(_, threads)] = client.consumer._workers
+        [threads] = client.consumer._thread_pools
         until(lambda: barrier.n_waiting == JOBS)
         client.consumer._portal.run(finish_all())
         until(lambda: len(peer.of(Op.ACK)) == JOBS)
@@ -78,14 +78,15 @@ def test_threads_that_finish_together_share_a_request(packets: list[list[int]]) 
 def test_ended_calls_share_a_wake_up() -> None:
     posted: list[Any] = []
     errors: list[Exception | None] = []
-    threads = HandlerThreads(1, SimpleNamespace(post=posted.append, run_here=lambda *_: False))
+    threads = HandlerThreads(SimpleNamespace(post=posted.append, run_here=lambda *_: False))
+    threads.add_worker()
     for count in range(1, JOBS + 1):
         threads.submit(SimpleNamespace(run=lambda: None, on_ended=errors.append))
         until(lambda count=count: len(threads._ended) == count and posted)
     [report] = posted
     report()
     assert errors == [None] * JOBS
-    threads.stop()
+    threads.remove_worker()
     threads.join()
 
 

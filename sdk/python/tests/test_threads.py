@@ -1,4 +1,4 @@
-"""The threads of a blocking worker: their contexts, and handlers that never return."""
+"""The threads of a blocking worker: their number, their contexts, and handlers that hang."""
 
 import asyncio
 import contextvars
@@ -13,7 +13,8 @@ from queue_peer import queue_peer
 
 import tanda
 from tanda import fila
-from tanda.fila import _job
+from tanda.fila import _job, _threads
+from tanda.fila._wire import Op
 
 
 def test_each_handler_has_a_fresh_context() -> None:
@@ -97,3 +98,46 @@ def test_a_worker_with_a_free_thread_continues(monkeypatch: pytest.MonkeyPatch) 
             release.release()
             until(lambda: not worker._inner._jobs)
     worker.wait()
+
+
+def handler_threads() -> int:
+    return sum(it.name.startswith("tanda-worker") for it in threading.enumerate())
+
+
+def test_threads_follow_the_running_jobs_and_not_the_queues(known_settings, monkeypatch) -> None:
+    """The surplus threads also end while jobs keep arriving, in one queue after another."""
+
+    def run_one() -> bool:
+        acks = len(peer.of(Op.ACK))
+        peer.deliver_named(acks % queues, "brief")
+        until(lambda: len(peer.of(Op.ACK)) > acks)
+        return handler_threads() <= 3
+
+    monkeypatch.setattr(_threads, "IDLE_TIMEOUT", 0.5, raising=False)
+    queues, burst = 100, threading.Barrier(40)
+    with queue_peer() as peer, tanda.Jobs(addresses=peer.address) as jobs:
+        for queue in range(queues):
+            jobs.define("brief", queue=f"q{queue}")(lambda job: None)
+            jobs.define("burst", queue=f"q{queue}")(lambda job: burst.wait(TIMEOUT))
+        jobs.start()
+        until(lambda: len(peer.consumers) == queues)
+        assert handler_threads() == 1
+        for number in range(burst.parties):
+            peer.deliver_named(number % 5, "burst")
+        until(lambda: len(peer.of(Op.ACK)) == burst.parties)
+        until(run_one)
+
+
+def test_a_job_waits_if_no_thread_can_start(monkeypatch, caplog) -> None:
+    def refuse(_: object) -> None:
+        raise RuntimeError("can't start new thread")
+
+    release = threading.Event()
+    with queue_peer() as peer, fila.Client(peer.address) as client:
+        client.consumer.work("jobs", lambda _: release.wait(TIMEOUT), concurrency=3)
+        monkeypatch.setattr(threading.Thread, "start", refuse)
+        for number in range(3):
+            peer.deliver(number)
+        until(lambda: "jobs wait for a thread" in caplog.text)
+        release.set()
+        until(lambda: len(peer.of(Op.ACK)) == 3)

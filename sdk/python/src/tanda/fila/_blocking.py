@@ -258,7 +258,9 @@ class Consumer:
 
     def __init__(self, backends: Backends[_Backend]) -> None:
         self._backends = backends
-        self._workers: list[tuple[Worker, HandlerThreads]] = []
+        self._workers: list[Worker] = []
+        self._thread_pools: list[HandlerThreads] = []
+        """A pool ends with its last worker, but a handler that closes the client can outlast it."""
         # The exit would otherwise end the daemon threads in the middle of their handlers.
         atexit.register(self._stop_workers)
 
@@ -294,7 +296,7 @@ class Consumer:
         _planner: Planner | None = None,
         _observer: Observer | None = None,
     ) -> Worker:
-        """Start a worker that runs `handler` on `concurrency` threads.
+        """Start a worker that runs `handler` on up to `concurrency` threads at a time.
 
         The worker behaves as that of `AsyncConsumer.work`, but cancels a handler by setting
         `Delivery.cancelled`. Python cannot interrupt a thread, so a handler that ignores this
@@ -307,10 +309,11 @@ class Consumer:
         if any(map(inspect.iscoroutinefunction, (handler, type(handler).__call__))):
             raise InvalidArgumentError("the handler is a coroutine function; use AsyncClient")
         portal, consumer = self._portal, self._inner
-        threads = HandlerThreads(concurrency, portal)
         wrap = functools.partial(Delivery, portal)
 
         async def start() -> Worker:
+            threads = self._threads(portal)
+            threads.add_worker()
             try:
                 runner = ThreadRunner(handler, concurrency, threads, wrap)
                 context = consumer._job_context(runner, timeout, renew_interval, _observer)
@@ -318,28 +321,28 @@ class Consumer:
                     queue, context, concurrency, throttles, grace, _planner
                 )
             except BaseException:
-                threads.stop()
+                threads.remove_worker()
                 raise
-            inner._task.add_done_callback(lambda _: threads.stop())
-            worker = Worker(portal, inner)
-            self._workers.append((worker, threads))
+            inner._task.add_done_callback(lambda _: threads.remove_worker())
+            self._workers.append(worker := Worker(portal, inner))
             return worker
 
-        try:
-            return portal.run(start())
-        except Exception:  # `start` may not have run.
-            threads.stop()
-            threads.join()
-            raise
+        return portal.run(start())
+
+    def _threads(self, portal: Portal) -> HandlerThreads:
+        pools = self._thread_pools
+        if not pools or pools[-1].is_stopped or pools[-1].portal is not portal:
+            pools.append(HandlerThreads(portal))
+        return pools[-1]
 
     def _on_closing(self) -> None:
-        for _, threads in self._workers:
+        for threads in self._thread_pools:
             threads.release_current_call()
 
     def _stop_workers(self) -> None:
-        for worker, _ in self._workers:
+        for worker in self._workers:
             worker.stop()
-        for _, threads in self._workers:
+        for threads in self._thread_pools:
             threads.join()
 
 
