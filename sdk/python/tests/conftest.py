@@ -4,7 +4,7 @@ import pytest
 
 from tanda._log import flush_log
 from tanda.jobs._queues import Queues, QueueSettings
-from tanda.management._records import decode_record
+from tanda.management._http import decode_record
 
 
 @pytest.fixture(autouse=True)

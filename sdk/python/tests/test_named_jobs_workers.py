@@ -15,7 +15,7 @@ import tanda
 from tanda._portal import Portal
 from tanda.fila._wire import Op
 from tanda.jobs._queues import Queues, QueueSettings
-from tanda.management._records import decode_record
+from tanda.management._http import decode_record
 
 REQUEUE = b"tanda:requeue"
 SETTINGS = decode_record(QueueSettings, {})

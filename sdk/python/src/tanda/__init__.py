@@ -25,8 +25,9 @@ from ._errors import (
 )
 from ._future import Future
 from ._options import Options, State
-from .fila import PermanentError
-from .jobs import (
+lazy from . import management as management
+lazy from .fila import PermanentError
+lazy from .jobs import (
     AsyncJob,
     AsyncJobs,
     BatchCancelledError,

@@ -1,14 +1,14 @@
 """Fila: work queues with leases, fairness, throttles and administration."""
 
-from ._admin import AsyncAdmin
-from ._blocking import Admin, Client, Consumer, Delivery, Producer, Subscription, Worker
-from ._client import AsyncClient
-from ._consumer import AsyncConsumer
-from ._delivery import AsyncDelivery, CancelCause
-from ._failure import PermanentError
-from ._message import Message
-from ._producer import AsyncProducer, Receipt
-from ._records import (
+lazy from ._admin import AsyncAdmin
+lazy from ._blocking import Admin, Client, Consumer, Delivery, Producer, Subscription, Worker
+lazy from ._client import AsyncClient
+lazy from ._consumer import AsyncConsumer
+lazy from ._delivery import AsyncDelivery, CancelCause
+lazy from ._failure import PermanentError
+lazy from ._message import Message
+lazy from ._producer import AsyncProducer, Receipt
+lazy from ._records import (
     Acl,
     ActiveThrottle,
     ApiKey,
@@ -28,10 +28,10 @@ from ._records import (
     Throttle,
     ThrottleStats,
 )
-from ._run import run_async_workers, run_workers
-from ._subscription import AsyncSubscription
-from ._wire import ErrorCode
-from ._worker import AsyncWorker
+lazy from ._run import run_async_workers, run_workers
+lazy from ._subscription import AsyncSubscription
+lazy from ._wire import ErrorCode
+lazy from ._worker import AsyncWorker
 
 __all__ = [
     "Acl",

@@ -6,11 +6,11 @@ from typing import Literal
 
 from .._arguments import Duration
 from .._errors import InvalidArgumentError, ProtocolError, ServerError
-from . import _records as records
 from . import _wire as wire
-from ._records import KeyPart, Rebalancing
 from ._router import Router
 from ._wire import ErrorCode, Op, Reader, choice, millis, optional, string, u8, u32, u64
+lazy from . import _records as records
+lazy from ._records import KeyPart, Rebalancing
 
 Backoff = Literal["none", "fixed", "exponential"]
 Durability = Literal["committed", "fast"]

@@ -8,7 +8,7 @@ import threading
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from time import monotonic
-from typing import TYPE_CHECKING, Self, Unpack
+from typing import TYPE_CHECKING, Any, Self, Unpack
 
 from .._arguments import Duration, require_count, to_seconds
 from .._backend import Backend, Backends
@@ -23,16 +23,16 @@ from ._batcher import Item
 from ._client import DEFAULT_ADDRESS, AsyncClient
 from ._consumer import AsyncConsumer
 from ._delivery import AsyncDelivery, Envelope
-from ._handler import check_handler
 from ._message import Message
-from ._observer import Observer
-from ._plan import Planner
 from ._producer import Receipt
-from ._records import Throttle
-from ._runners import ThreadRunner
-from ._subscription import AsyncSubscription
-from ._threads import HandlerThreads
-from ._worker import AsyncWorker
+lazy from ._handler import check_handler
+lazy from ._observer import Observer
+lazy from ._plan import Planner
+lazy from ._records import Throttle
+lazy from ._runners import ThreadRunner
+lazy from ._subscription import AsyncSubscription
+lazy from ._threads import HandlerThreads
+lazy from ._worker import AsyncWorker
 
 if TYPE_CHECKING:
     from opentelemetry.trace import TracerProvider
@@ -197,8 +197,10 @@ class Delivery(Envelope, Facade[AsyncDelivery]):
             self.ack()
 
 
-class Subscription(Facade[AsyncSubscription]):
+class Subscription(Facade[Any]):
     """An iterator of deliveries. Leaving its `with` block cancels it."""
+
+    _inner: AsyncSubscription
 
     def receive(self, timeout: Duration | None = None) -> Delivery | None:
         """Return the next delivery, or None after `timeout`, a cancel or a close.
@@ -223,8 +225,10 @@ class Subscription(Facade[AsyncSubscription]):
         self.cancel()
 
 
-class Worker(Facade[AsyncWorker]):
+class Worker(Facade[Any]):
     """A running worker; see `Consumer.work`."""
+
+    _inner: AsyncWorker
 
     def stop(self, grace: Duration | None = None) -> None:
         """Begin a graceful shutdown; `wait` returns when it is complete.

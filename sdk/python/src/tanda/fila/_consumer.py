@@ -8,17 +8,17 @@ from typing import TYPE_CHECKING
 from .._arguments import Duration, require_count, to_seconds, to_timeout
 from .._cancel import cancel_all
 from ._delivery import AsyncDelivery, Leases
-from ._handler import check_handler
-from ._job import JobContext, Runner
-from ._observer import Observer
 from ._owner import Owner
 from ._pacer import Pacer
-from ._plan import Planner
-from ._records import Throttle
 from ._router import Router
-from ._runners import TaskRunner
-from ._subscription import AsyncSubscription
-from ._worker import AsyncWorker
+lazy from ._handler import check_handler
+lazy from ._job import JobContext, Runner
+lazy from ._observer import Observer
+lazy from ._plan import Planner
+lazy from ._records import Throttle
+lazy from ._runners import TaskRunner
+lazy from ._subscription import AsyncSubscription
+lazy from ._worker import AsyncWorker
 
 if TYPE_CHECKING:
     from ._tracing import Tracing

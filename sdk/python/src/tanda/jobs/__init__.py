@@ -12,20 +12,20 @@
 `tanda.jobs.testing` has a fake for tests, and `tanda.jobs.tracing` a middleware for OpenTelemetry.
 """
 
-from ._asyncio import AsyncDefinition, AsyncJobs
-from ._blocking import Definition, Jobs
-from ._control import StoredJob
-from ._errors import BatchCancelledError, JobCancelledError, JobFailedError, NoResultError
-from ._job import AsyncJob, Continuation, FinishedBatch, Job
-from ._limits import Rate
-from ._many import SendManyError
-from ._middleware import Middleware, Send
-from ._named_batch import AsyncNamedBatch, NamedBatch
-from ._report import JobState, PartCounts, Report
-from ._schedules import Cron, Every, ScheduleEntry
-from ._sent import Sent
-from ._spec import DefineOptions, SendOptions
-from ._worker import AsyncWorker, Worker, WorkerOptions
+lazy from ._asyncio import AsyncDefinition, AsyncJobs
+lazy from ._blocking import Definition, Jobs
+lazy from ._control import StoredJob
+lazy from ._errors import BatchCancelledError, JobCancelledError, JobFailedError, NoResultError
+lazy from ._job import AsyncJob, Continuation, FinishedBatch, Job
+lazy from ._limits import Rate
+lazy from ._many import SendManyError
+lazy from ._middleware import Middleware, Send
+lazy from ._named_batch import AsyncNamedBatch, NamedBatch
+lazy from ._report import JobState, PartCounts, Report
+lazy from ._schedules import Cron, Every, ScheduleEntry
+lazy from ._sent import Sent
+lazy from ._spec import DefineOptions, SendOptions
+lazy from ._worker import AsyncWorker, Worker, WorkerOptions
 
 __all__ = [
     "AsyncDefinition",

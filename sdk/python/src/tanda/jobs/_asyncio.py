@@ -4,34 +4,33 @@ import asyncio
 import ssl
 import weakref
 from collections.abc import AsyncGenerator, Iterable, Sequence
-from functools import partial
 from math import inf
 from typing import Any, Self, Unpack, overload
 
 from .._arguments import Duration, Key
 from .._token import TokenCallback
 from ..fila import Message
-from ..fila._run import Group, run_async_group
-from ..management import AsyncManagement, JobBatch
-from ._batch import Batch, unless_cancelled, with_batch_tenant
-from ._continuations import AsyncContinuations
-from ._control import StoredJob
-from ._decorators import AsyncDecorator, AsyncStubDecorator
 from ._endpoint import client_arguments
-from ._many import Windows
-from ._middleware import Middleware, nested_async
-from ._named_batch import AsyncNamedBatch, BatchId
-from ._outgoing import Outgoing, TenantRule
 from ._registry import Registry
-from ._report import JobState, Report
-from ._schedules import ScheduleEntry, ScheduleList, When
 from ._sender import AsyncSender
 from ._sent import Sent
 from ._spec import BaseDefinition, DefineOptions, Spec, check_names, require_name
-from ._watch import AsyncWatch
-from ._watch_session import WatchDialer
 from ._watchers import AsyncWatcher
-from ._worker import AsyncWorker, WorkerOptions
+lazy from ..fila._run import Group, run_async_group
+lazy from ..management import AsyncManagement, JobBatch
+lazy from ._batch import Batch, unless_cancelled, with_batch_tenant
+lazy from ._continuations import AsyncContinuations
+lazy from ._control import StoredJob
+lazy from ._decorators import AsyncDecorator, AsyncStubDecorator
+lazy from ._many import Windows
+lazy from ._middleware import Middleware, nested_async
+lazy from ._named_batch import AsyncNamedBatch, BatchId
+lazy from ._outgoing import Outgoing, TenantRule
+lazy from ._report import JobState, Report
+lazy from ._schedules import ScheduleEntry, ScheduleList, When
+lazy from ._watch import AsyncWatch
+lazy from ._watch_session import WatchDialer
+lazy from ._worker import AsyncWorker, WorkerOptions
 
 
 class AsyncJobs(Registry):
@@ -57,9 +56,11 @@ class AsyncJobs(Registry):
         """A client with the same login, for job controls, batches and schedules."""
         super().__init__(self.management._inner, middleware, check_arguments)
         self._sender = AsyncSender(fila, self.management, self._queues, reconnect_wait)
-        dialer = partial(WatchDialer, self.management._inner, token, http["tls"])
-        self._watcher = AsyncWatcher(self.management, self._reports, dialer)
-        self._continuations = AsyncContinuations(self)
+        self._watcher = AsyncWatcher(
+            self.management,
+            lambda handle: self._reports.read(handle),
+            lambda: WatchDialer(self.management._inner, token, http["tls"]),
+        )
         self._workers: weakref.WeakSet[AsyncWorker] = weakref.WeakSet()
 
     def define(self, name: str, **options: Unpack[DefineOptions]) -> AsyncDecorator:
@@ -179,6 +180,10 @@ class AsyncJobs(Registry):
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()
+
+    @property
+    def _continuations(self) -> AsyncContinuations:
+        return AsyncContinuations(self)
 
     async def _final_report(self, handle: str, timeout: Duration) -> Report:
         return await AsyncWatch(handle, timeout, follows_changes=False).final_report(self._watcher)

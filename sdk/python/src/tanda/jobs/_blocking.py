@@ -3,34 +3,34 @@
 import ssl
 import weakref
 from collections.abc import Callable, Generator, Iterable, Sequence
-from functools import partial
 from inspect import iscoroutinefunction
 from math import inf
 from typing import Any, Self, Unpack, overload
 
 from .._arguments import Duration, Key, invalid
 from ..fila import Message, Receipt
-from ..fila._run import Group, run_group
-from ..management import JobBatch, Management
-from ._batch import Batch, unless_cancelled, with_batch_tenant
-from ._continuations import Continuations
-from ._control import StoredJob
-from ._decorators import Decorator
+from ..management import Management
 from ._endpoint import client_arguments
-from ._many import Windows
-from ._middleware import Middleware, nested
-from ._named_batch import BatchId, NamedBatch
-from ._outgoing import Outgoing, TenantRule
 from ._registry import Registry
-from ._report import JobState, Report
-from ._schedules import ScheduleEntry, ScheduleList, When
 from ._sender import Sender
 from ._sent import Sent
 from ._spec import BaseDefinition, DefineOptions, Spec, check_names, require_name
-from ._watch import BlockingWatch
-from ._watch_session import WatchDialer
 from ._watchers import Watcher
-from ._worker import Worker, WorkerOptions
+lazy from ..fila._run import Group, run_group
+lazy from ..management import JobBatch
+lazy from ._batch import Batch, unless_cancelled, with_batch_tenant
+lazy from ._continuations import Continuations
+lazy from ._control import StoredJob
+lazy from ._decorators import Decorator
+lazy from ._many import Windows
+lazy from ._middleware import Middleware, nested
+lazy from ._named_batch import BatchId, NamedBatch
+lazy from ._outgoing import Outgoing, TenantRule
+lazy from ._report import JobState, Report
+lazy from ._schedules import ScheduleEntry, ScheduleList, When
+lazy from ._watch import BlockingWatch
+lazy from ._watch_session import WatchDialer
+lazy from ._worker import Worker, WorkerOptions
 
 
 class Jobs(Registry):
@@ -72,9 +72,11 @@ class Jobs(Registry):
         """A client with the same login, for job controls, batches and schedules."""
         super().__init__(self.management, middleware, check_arguments)
         self._sender = Sender(fila, self.management, self._queues, reconnect_wait)
-        dialer = partial(WatchDialer, self.management, token, http["tls"])
-        self._watcher = Watcher(self.management, self._reports, dialer)
-        self._continuations = Continuations(self)
+        self._watcher = Watcher(
+            self.management,
+            lambda handle: self._reports.read(handle),
+            lambda: WatchDialer(self.management, token, http["tls"]),
+        )
         self._workers: weakref.WeakSet[Worker] = weakref.WeakSet()
 
     def define(self, name: str, **options: Unpack[DefineOptions]) -> Decorator:
@@ -244,6 +246,10 @@ class Jobs(Registry):
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    @property
+    def _continuations(self) -> Continuations:
+        return Continuations(self)
 
     def _final_report(self, handle: str, timeout: Duration) -> Report:
         return BlockingWatch(handle, timeout, follows_changes=False).final_report(self._watcher)

@@ -6,9 +6,9 @@ from weakref import WeakValueDictionary
 
 from .._arguments import invalid
 from ..fila import Message
-from ._middleware import Middleware, nested, nested_async
-from ._outgoing import Outgoing, TenantRule, tenant_of, with_tenant
-from ._schedules import ScheduleEntry
+lazy from ._middleware import Middleware, nested, nested_async
+lazy from ._outgoing import Outgoing, TenantRule, tenant_of, with_tenant
+lazy from ._schedules import ScheduleEntry
 
 
 class SendChain:

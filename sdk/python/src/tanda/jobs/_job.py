@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING, Any, overload
 from uuid import UUID
 
 from .._errors import InvalidArgumentError, TandaError
-from ..fila import AsyncDelivery, Delivery, Message
+from ..fila import AsyncDelivery, Message
 from ._codec import Mismatch, encode_value
 from ._format import TRACK_HEADER
+lazy from ..fila import Delivery
 
 if TYPE_CHECKING:
     from ._asyncio import AsyncDefinition

@@ -10,12 +10,12 @@ from .._errors import InvalidArgumentError, ManagementError, ServerError, TandaE
 from .._options import PRIORITY_HEADER, TTL_HEADER
 from ..fila import ErrorCode, Message
 from ..management import Management
-from ..management._records import decode_record
+from ..management._http import decode_record
 from ..management._settings import own_value
 from ._format import BATCH_HEADER, COST_HEADER, NAME_HEADER, ON_DEAD_LETTER_HEADER, UNIQUE_HEADER
-from ._limits import Limits
 from ._shared import SharedCalls
 from ._wait import Wait
+lazy from ._limits import Limits
 
 MAX_AGE = 60
 UPGRADE_ADVICE = "upgrade the broker, and in a cluster run `tanda cluster finalize`"

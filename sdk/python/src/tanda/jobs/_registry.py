@@ -4,32 +4,33 @@ import inspect
 import os
 from collections.abc import Callable, Iterable
 from contextvars import ContextVar
+from functools import cached_property
 from typing import Any
 
 from .._arguments import invalid, require_count
 from .._errors import InvalidArgumentError
 from ..management import Management
 from ._chain import SendChain
-from ._continuation_routes import ContinuationRoutes
-from ._continuations import AsyncContinuations, Continuations
-from ._control import Control
-from ._dispatcher import Dispatcher
-from ._limits import Limits, Rate
-from ._middleware import Middleware
 from ._queues import Queues
-from ._report import Report, plain_result
-from ._report_routes import ReportRoutes
 from ._roster import Roster
 from ._spec import Spec, check_names, require_name, spec_of
 from ._tenant_runs import TenantRuns
-from ._worker import WorkerOptions
+lazy from ._continuation_routes import ContinuationRoutes
+lazy from ._continuations import AsyncContinuations, Continuations
+lazy from ._control import Control
+lazy from ._dispatcher import Dispatcher
+lazy from ._limits import Limits, Rate
+lazy from ._middleware import Middleware
+lazy from ._report import Report, plain_result
+lazy from ._report_routes import ReportRoutes
+lazy from ._worker import WorkerOptions
 
 is_command_importing = ContextVar("tanda.is_command_importing", default=False)
 """A module that calls `run` would keep the worker command from applying its options."""
 
 
 class Registry:
-    _continuations: Continuations | AsyncContinuations
+    """The parts that a send does not need are created, and so imported, at their first use."""
 
     def __init__(
         self, management: Management, middleware: Iterable[Middleware], check_arguments: bool
@@ -37,9 +38,6 @@ class Registry:
         self._check_arguments = check_arguments
         self._roster = Roster()
         self._queues = Queues(management)
-        self._control = Control(management, self._queues)
-        self._reports = ReportRoutes(management, self._queues)
-        self._continuation_routes = ContinuationRoutes(management, self._queues)
         self._specs: dict[tuple[str, str], Spec] = {}
         """By queue and name, including the former names."""
         self._middleware = tuple(middleware)
@@ -76,6 +74,22 @@ class Registry:
             raise invalid("the function", function, "pass a plain function without parameters")
         self._on_worker_start.setdefault(function)
         return function
+
+    @cached_property
+    def _control(self) -> Control:
+        return Control(self._queues._management, self._queues)
+
+    @cached_property
+    def _reports(self) -> ReportRoutes:
+        return ReportRoutes(self._queues._management, self._queues)
+
+    @cached_property
+    def _continuation_routes(self) -> ContinuationRoutes:
+        return ContinuationRoutes(self._queues._management, self._queues)
+
+    @property
+    def _continuations(self) -> Continuations | AsyncContinuations:
+        raise NotImplementedError
 
     def _prepare_process(self) -> None:
         for function, pid in list(self._on_worker_start.items()):

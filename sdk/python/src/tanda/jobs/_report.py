@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 from uuid import UUID
 
-from ..management._records import decode_record
+from ..management._http import decode_record
 from ._errors import JobCancelledError, JobFailedError, NoResultError
 
 JobState = Literal["waiting", "running", "completed", "failed", "cancelled", "unknown"]

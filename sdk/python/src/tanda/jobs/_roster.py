@@ -1,24 +1,25 @@
 """Lets the workers of one client pass each job to the one that has its handler."""
 
 from collections.abc import Hashable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from .._log import Log
-from ..fila import AsyncDelivery, AsyncWorker
-from ..fila._plan import DEFAULT_PLAN, Plan
-from ._dispatcher import Dispatcher
+from ..fila import AsyncDelivery
 from ._format import NAME_HEADER
+lazy from ..fila import AsyncWorker
+lazy from ..fila._plan import DEFAULT_PLAN, Plan
+lazy from ._dispatcher import Dispatcher
 
 
-@dataclass(eq=False)
 class Member:
     """The part of a worker that serves one queue."""
 
-    dispatcher: Dispatcher
-    connection: Hashable
-    """A client has a connection for each process and event loop."""
-    worker: AsyncWorker | None = None
-    """None until the member has subscribed."""
+    def __init__(self, dispatcher: Dispatcher, connection: Hashable) -> None:
+        self.dispatcher = dispatcher
+        self.connection = connection
+        """A client has a connection for each process and event loop."""
+        self.worker: AsyncWorker | None = None
+        """None until the member has subscribed."""
 
 
 class Roster:

@@ -13,12 +13,14 @@ from .._cancel import cancel_all
 from .._errors import ClosedError, ServerError, TandaError
 from .._options import Settings, State
 from .._thread import start_thread
-from ..fila import AsyncClient, Client, Message, Receipt
-from ..management import AsyncManagement, JobBatch, Management
-from ._batch import Batch
+from ..fila import AsyncClient, Message, Receipt
+from ..management import Management
 from ._queues import Queues, is_missing_queue
 from ._shared import Outcome, SharedCalls
 from ._wait import Wait
+lazy from ..fila import Client
+lazy from ..management import AsyncManagement, JobBatch
+lazy from ._batch import Batch
 
 _CONNECTING, _SENDING = "the connection attempt", "the send"
 
@@ -45,6 +47,8 @@ class Sender(_BaseSender):
         super().__init__(fila, management, queues, limit)
         self._management = management
         self._clients: dict[int, Client] = {}
+        # The connecting thread cannot import the class while its caller holds the import lock.
+        self._create_client = partial(Client, **self._arguments)
         self._connecting: SharedCalls[Client] = SharedCalls()
 
     def client(self, wait: Wait | None = None) -> Client:
@@ -135,7 +139,7 @@ class Sender(_BaseSender):
         if client := self._live():  # An earlier attempt has just succeeded.
             return client
         previous = self._clients.get(os.getpid())
-        client = self._clients[os.getpid()] = Client(**self._arguments)
+        client = self._clients[os.getpid()] = self._create_client()
         if previous:  # Its handlers may wait for the new client before they end.
             start_thread(partial(previous.close, 0))
         return client

@@ -25,12 +25,12 @@ from ._format import (
     scoped,
 )
 from ._job import current_tenant
-from ._outgoing import TenantRule
 from ._return_type import ReturnType
-from ._schedules import ScheduleEntry, When
 from ._signature import Signature
 from ._stub import is_stub
 from ._tenant_runs import TenantRuns
+lazy from ._outgoing import TenantRule
+lazy from ._schedules import ScheduleEntry, When
 
 # The headers that a send cannot set, each with what sets it.
 _OWN_HEADERS = {

@@ -6,24 +6,27 @@ import threading
 from collections.abc import Callable
 from functools import partial
 
-from .._portal import Portal
-from ..management import AsyncManagement, Management
-from ..management._threads import RequestThreads
-from ._report import Report
-from ._report_routes import ReportRoutes
-from ._watch import Watch
-from ._watch_session import WatchDialer
-from ._watch_stream import WatchStream
+from ..management import Management
+lazy from .._portal import Portal
+lazy from ..management import AsyncManagement
+lazy from ..management._threads import RequestThreads
+lazy from ._report import Report
+lazy from ._watch import Watch
+lazy from ._watch_session import WatchDialer
+lazy from ._watch_stream import WatchStream
 
 
 class Watcher:
     """It has its own thread, because a client that only watches needs no Fila connection."""
 
     def __init__(
-        self, management: Management, routes: ReportRoutes, dialer: Callable[[], WatchDialer]
+        self,
+        management: Management,
+        read: Callable[[str], Report],
+        dialer: Callable[[], WatchDialer],
     ) -> None:
         self._patience = management._http.patience
-        self._routes = routes
+        self._read_report = read
         self._dialer = dialer
         # A child neither uses nor frees its parent's entries: a lock may be held at the fork.
         self._streams: dict[int, tuple[Portal, WatchStream]] = {}
@@ -42,7 +45,7 @@ class Watcher:
     def _open(self) -> tuple[Portal, WatchStream]:
         with self._locks.setdefault(pid := os.getpid(), threading.RLock()):
             if (opened := self._streams.get(pid)) is None:
-                run, read = RequestThreads(self._patience).run, self._routes.read
+                run, read = RequestThreads(self._patience).run, self._read_report
                 stream = WatchStream(self._dialer(), lambda handle: run(partial(read, handle)))
                 opened = self._streams[pid] = Portal(stream.crash), stream
             return opened
@@ -50,10 +53,13 @@ class Watcher:
 
 class AsyncWatcher:
     def __init__(
-        self, management: AsyncManagement, routes: ReportRoutes, dialer: Callable[[], WatchDialer]
+        self,
+        management: AsyncManagement,
+        read: Callable[[str], Report],
+        dialer: Callable[[], WatchDialer],
     ) -> None:
         self._management = management
-        self._routes = routes
+        self._read_report = read
         self._dialer = dialer
         self._streams: dict[asyncio.AbstractEventLoop, WatchStream] = {}
 
@@ -70,4 +76,4 @@ class AsyncWatcher:
             await stream.close()
 
     async def _read(self, handle: str) -> Report:
-        return await self._management._run(self._routes.read, handle)
+        return await self._management._run(self._read_report, handle)

@@ -1,10 +1,10 @@
 """Queue creation, job controls, job batches and schedules, over the broker's HTTP API."""
 
-from ._asyncio import AsyncManagement
-from ._client import Management
-from ._controls import Controls, Cooldown, KeyControls, Pause
-from ._job_batches import FinalJob, FinalJobStatus, JobBatch
-from ._records import (
+lazy from ._asyncio import AsyncManagement
+lazy from ._client import Management
+lazy from ._controls import Controls, Cooldown, KeyControls, Pause
+lazy from ._job_batches import FinalJob, FinalJobStatus, JobBatch
+lazy from ._records import (
     Event,
     Filter,
     History,
@@ -14,7 +14,7 @@ from ._records import (
     RemovalList,
     RemovalStatus,
 )
-from ._schedules import MissedOccurrence, Schedule, ScheduledMessage
+lazy from ._schedules import MissedOccurrence, Schedule, ScheduledMessage
 
 __all__ = [
     "AsyncManagement",

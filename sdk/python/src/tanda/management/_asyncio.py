@@ -12,9 +12,9 @@ from .._arguments import Duration, Key, invalid
 from .._token import CALLBACK_TIMEOUT, TokenCallback
 from ..fila import AsyncProducer, Message
 from ._client import Management, poll_delays
-from ._job_batches import FinalJob, JobBatch, Submission
-from ._records import Filter, Removal
-from ._threads import RequestThreads
+lazy from ._job_batches import FinalJob, JobBatch, Submission
+lazy from ._records import Filter, Removal
+lazy from ._threads import RequestThreads
 
 
 def _in_thread[**P, T](

@@ -12,10 +12,12 @@ from urllib.parse import urlencode
 from .._arguments import Duration, Key, invalid, to_key, to_millis
 from .._errors import InvalidArgumentError, ManagementError
 from .._log import Log
-from ..fila import Limit, Message, Producer
-from ._controls import Controls, decode_controls
-from ._http import Http, login, segment
-from ._job_batches import (
+from ..fila import Message
+from ._http import Http, decode_record, login, segment
+from ._settings import DEFAULTS, changes, normalize
+lazy from ..fila import Limit, Producer
+lazy from ._controls import Controls, decode_controls
+lazy from ._job_batches import (
     FinalJob,
     JobBatch,
     JobBatchState,
@@ -23,19 +25,17 @@ from ._job_batches import (
     decode_job_batch,
     encode_closing,
 )
-from ._records import (
+lazy from ._records import (
     Filter,
     MessageInfo,
     Removal,
     RemovalList,
     RemovalStatus,
     decode_message_info,
-    decode_record,
     decode_removal,
     decode_removals,
 )
-from ._schedules import Schedule, decode_schedule, encode_payload, zone_name
-from ._settings import DEFAULTS, changes, normalize
+lazy from ._schedules import Schedule, decode_schedule, encode_payload, zone_name
 
 By = Literal["id", "idempotency_key", "message_id"]
 Encoding = Literal["auto", "base64"]
@@ -310,8 +310,7 @@ class Management:
 
         def decode(response: object) -> Schedule:
             schedule = decode_schedule(response)
-            for warning in schedule.warnings:
-                self._log.warning("check the cron pattern: schedule %s: %s", schedule.name, warning)
+            self._warn_of_pattern(schedule.name, schedule.warnings)
             return schedule
 
         return self._http.fetch("PUT", self._schedule_path(queue, name), decode, body)
@@ -428,16 +427,18 @@ class Management:
         )
         self._http.request("PUT", f"/api/queues/{vhost}/{segment(queue)}/{action}", body)
 
-    def _queue_names(self) -> list[str]:
-        """Omits the names that no URL can contain."""
+    def _set_schedules(self, application: str, body: object) -> list[str]:
+        def decode(response: Any) -> list[str]:
+            for name, warnings in response["warnings"].items():
+                self._warn_of_pattern(name, warnings)
+            return list(response["deleted"])
 
-        def decode(body: Any) -> list[str]:
-            queues = body if self._vhost else body["queues"]
-            return [it["name"] for it in queues if it["name"] not in (".", "..")]
+        path = f"{self._root}/applications/{segment(application)}/schedules"
+        return self._http.fetch("PUT", path, decode, body)
 
-        # Only the second route knows the login's default virtual host.
-        path = f"/api/queues/{self._vhost}?columns=name" if self._vhost else "/api/tanda/queues"
-        return self._http.fetch("GET", path, decode)
+    def _warn_of_pattern(self, name: str, warnings: Sequence[str]) -> None:
+        for warning in warnings:
+            self._log.warning("check the cron pattern: schedule %s: %s", name, warning)
 
     def _path(self, queue: str) -> str:
         return f"{self._root}/queues/{segment(queue)}"

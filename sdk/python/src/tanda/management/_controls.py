@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from ._records import decode_record
+from ._http import decode_record
 
 
 @dataclass(frozen=True)

@@ -171,6 +171,11 @@ def encode(value: object) -> str:
         raise InvalidArgumentError(f"an argument cannot be encoded as JSON: {error}") from None
 
 
+def decode_record[T](record: type[T], body: Any) -> T:
+    """Ignore the fields of a newer broker, and use None for those that the response omits."""
+    return record(**{name: body.get(name) for name in record.__annotations__})
+
+
 def _connection(host: Host, tls: ssl.SSLContext | None) -> HTTPConnection:
     if tls:
         return HTTPSConnection(host.name, host.port, context=tls)

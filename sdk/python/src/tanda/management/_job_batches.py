@@ -7,8 +7,7 @@ from typing import Any, Literal
 from .._arguments import Key, invalid, to_key
 from .._errors import ManagementError, TandaError
 from ..fila import Message, Receipt
-from ._http import Http, encode, segment
-from ._records import decode_record
+from ._http import Http, decode_record, encode, segment
 from ._schedules import encode_payload
 
 JobBatchState = Literal["open", "closed", "finished", "failed", "cancelled"]

@@ -7,6 +7,7 @@ from uuid import UUID
 
 from .._arguments import Key
 from .._errors import ManagementError
+from ._http import decode_record
 
 
 class Filter(TypedDict, total=False):
@@ -119,11 +120,6 @@ class RemovalList:
     removals: Sequence[RemovalStatus]
     partial: bool
     """A node did not answer, so its removals are missing."""
-
-
-def decode_record[T](record: type[T], body: Any) -> T:
-    """Ignore the fields of a newer broker, and use None for those that the response omits."""
-    return record(**{name: body.get(name) for name in record.__annotations__})
 
 
 def decode_removals(body: Any) -> RemovalList:

@@ -6,10 +6,10 @@ from abc import abstractmethod
 from collections.abc import Callable
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
-from fractions import Fraction
 from types import NoneType
 from typing import Any
 from uuid import UUID
+lazy from fractions import Fraction
 
 from .base import (
     JSON_SCALARS,
