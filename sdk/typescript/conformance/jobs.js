@@ -114,6 +114,11 @@ const commands = (driver) => ({
     return { results };
   },
   send_batch: sendBatch,
+  send_copies: async ({ jobs }, job, { args, count, batch }) => {
+    const items = Array(count).fill(args);
+    if (batch) await jobs.sendBatch(job, batch, items);
+    else await jobs.sendMany(items.map((it) => job.entry(it)));
+  },
   batch_counts: async ({ jobs }, job, { batch, tenant }) => ({
     batch: (await jobs.batch(job, batch, { tenant }).counts()) ?? null,
   }),

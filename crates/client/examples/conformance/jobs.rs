@@ -66,6 +66,7 @@ impl Clients {
             }
             "batch_counts" | "cancel_batch" => return client()?.on_batch(op, command).await,
             "send_many" => return client()?.send_many(command).await,
+            "send_copies" => client()?.send_copies(command).await?,
             "send_message" => return client()?.send_message(command).await,
             "set_schedules" => return client()?.set_schedules(command).await,
             "list" | "handle_of" | "status" | "wait" | "inspect" | "watch" | "result"
@@ -214,6 +215,17 @@ impl Client {
             Err(error) => error.results,
         };
         Ok(results(outcomes.into_iter().map(|it| Ok(sent(it?, None)))))
+    }
+
+    async fn send_copies(&self, command: Arguments<'_>) -> Result<(), Failure> {
+        let count = command.checked("count")?.unwrap_or(0_usize);
+        let copies: Result<Vec<_>, _> = (0..count).map(|_| self.job(command)).collect();
+        if command.optional_text("batch").is_some() {
+            let batch = self.batch(command)?.jobs(copies?);
+            return Ok(self.jobs().send_batch(batch).await.map(drop)?);
+        }
+        let sent = self.jobs().send_many(copies?).await;
+        sent.map(drop).map_err(Failure::other)
     }
 
     async fn send_message(&self, command: Arguments<'_>) -> Reply {

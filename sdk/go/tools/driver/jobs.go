@@ -148,6 +148,7 @@ var jobsCommands = map[string]command{
 	"jobs.prepare":      prepareJob,
 	"jobs.send_message": sendJobMessage,
 	"jobs.send_many":    sendManyJobs,
+	"jobs.send_copies":  sendCopies,
 	"jobs.send_batch": func(ctx context.Context, a object) (object, error) {
 		return nil, jobsOf(a).sendBatch(ctx, a)
 	},

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 
 	"tanda.invalid/tanda/fila"
 	"tanda.invalid/tanda/jobs"
@@ -26,6 +27,16 @@ func sendManyJobs(ctx context.Context, a object) (object, error) {
 	return object{"results": each(results, func(it jobs.Result) object {
 		return outcome(jobReceipt(it.Receipt), it.Err)
 	})}, nil
+}
+
+func sendCopies(ctx context.Context, a object) (object, error) {
+	h := jobsOf(a)
+	if batch := a.string("batch"); batch != "" {
+		items := slices.Repeat([]jobArgs{argsOf(a.object("args"))}, a.int("count"))
+		return nil, h.definition(a.string("name")).SendBatch(ctx, h.client, batch, items, nil)
+	}
+	_, err := h.client.SendMany(ctx, each(slices.Repeat([]object{a}, a.int("count")), h.entry)...)
+	return nil, err
 }
 
 func jobReceipt(r jobs.Receipt) object {

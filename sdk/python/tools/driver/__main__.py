@@ -6,10 +6,10 @@ import sys
 import threading
 import traceback
 
-from . import admin_ops, fila_ops, fire_ops, jobs_ops, manage_ops, token_ops, trace_ops
 from .context import Context, emit, error_json
 
-MODULES = {"admin": admin_ops, "fila": fila_ops, "fire": fire_ops, "worker": fila_ops}
+# `make bench-operations` times the start of a process that only sends a job.
+lazy from . import admin_ops, fila_ops, fire_ops, jobs_ops, manage_ops, token_ops, trace_ops
 
 
 async def dispatch(context, op, command):
@@ -34,7 +34,10 @@ async def dispatch(context, op, command):
         if delivery is None:
             return {"end": True}
         return {"delivery": context.number(delivery), **to_json(delivery)}
-    run = getattr(MODULES.get(family), op.replace(".", "_") if family == "worker" else name, None)
+    if not name:
+        raise NotImplementedError(op)
+    modules = {"admin": admin_ops, "fila": fila_ops, "fire": fire_ops, "worker": fila_ops}
+    run = getattr(modules.get(family), op.replace(".", "_") if family == "worker" else name, None)
     if run is None:
         raise NotImplementedError(op)
     for handle in ("client", "delivery"):

@@ -7,7 +7,7 @@ from contextvars import ContextVar
 from typing import Any
 
 import tanda
-from tanda.jobs.testing import AsyncFakeJobs, FakeJobs
+lazy from tanda.jobs.testing import AsyncFakeJobs, FakeJobs
 
 from . import typed_job
 from .context import Context, emit, in_seconds
@@ -95,8 +95,8 @@ class _Run(futures.Future[dict[str, Any]]):
             self.set_result(outcome if isinstance(outcome, dict) else {"error": str(outcome)})
 
     def run_blocking(self) -> object:
-        while futures.wait([self], timeout=0.01).not_done:
-            if self.job.delivery.cancelled.is_set() and not self._ignores_cancel:
+        while not self._ignores_cancel and futures.wait([self], timeout=0.01).not_done:
+            if self.job.delivery.cancelled.is_set():
                 return None
         if child := self.result().get("child"):
             self.client.child(**child)

@@ -11,8 +11,8 @@ from tanda.jobs import Cron, Every, Middleware, SendManyError, Sent
 
 from . import report_ops, typed_job
 from .context import Context, emit, in_seconds, results_json
-from .fila_ops import to_throttle
 from .jobs_client import Client, letters
+lazy from .fila_ops import to_throttle
 
 
 class _Letter(Middleware):
@@ -101,6 +101,16 @@ async def send_many(context: Context, jobs: Client, items: list[dict[str, Any]])
     except SendManyError as error:
         results = error.results
     return results_json(results, _receipt)
+
+
+async def send_copies(
+    context: Context, jobs: Client, name: str, args: Any, count: int, batch: str | None = None
+) -> None:
+    messages = (jobs.definitions[name].message(**args) for _ in range(count))
+    if batch:
+        await context.call(jobs.jobs.send_batch, batch, messages)
+    else:
+        await context.call(jobs.jobs.send_many, messages)
 
 
 def _receipt(sent: Sent) -> object:
