@@ -185,7 +185,7 @@ rust-reference:
 ##@ Lint
 
 BENCH_JOBS := $(MAKE) --no-print-directory -C tools/bench/jobs
-TYPED_PYTHON := tools/bench/jobs tools/bench/workers tools/bench/attention tools/sim/campaign tests/soak tests/failover
+TYPED_PYTHON := tools/bench/jobs tools/bench/workers tools/bench/attention tools/bench/operations tools/sim/campaign tests/soak tests/failover
 PYTHON := $(addprefix tests/,amaquet management manual migration queues tokens) $(TYPED_PYTHON)
 SCRIPTS := .ci/run tests/run.sh sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
 	packaging/helm/check.sh packaging/licenses.sh tools/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \

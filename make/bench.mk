@@ -1,6 +1,6 @@
 # The benchmarks; docs/development/internals/benchmarking.md describes them.
 
-.PHONY: bench bench-aged bench-release bench-peers bench-jobs bench-handles bench-processes bench-migrate bench-workers bench-attention
+.PHONY: bench bench-aged bench-release bench-peers bench-jobs bench-handles bench-processes bench-migrate bench-workers bench-attention bench-operations
 
 ##@ Benchmarks
 
@@ -66,3 +66,10 @@ bench-attention: $(CLIENTS)/installed ## the attention list and deliveries with 
 	$(if $(TANDA),,$(CARGO) build --profile $(PROFILE))
 	TANDA=$(or $(TANDA),$(BUILT)/tanda) PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$(CURDIR)/tests/amaquet" \
 		$(CLIENTS)/bin/python tools/bench/attention/measure.py $(OPTIONS)
+
+bench-operations: setup-conformance sdks ## operations through each interface, at two sizes; TANDA=FILE skips the Rust build
+	$(if $(TANDA),,$(CARGO) build --profile $(PROFILE))
+	$(if $(TANDA),,$(CARGO) build --profile $(PROFILE) -p tanda-client --all-features --example conformance)
+	$(if $(TANDA),,TANDA_RUST_DRIVER=$(abspath $(BUILT))/examples/conformance) TANDA=$(abspath $(or $(TANDA),$(BUILT)/tanda)) \
+		PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$(CURDIR)/sdk/conformance" \
+		target/sdk/conformance/venv/bin/python tools/bench/operations/measure.py $(OPTIONS)

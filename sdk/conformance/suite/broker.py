@@ -1,13 +1,14 @@
 """A broker process, and its HTTP API as an independent view of its state."""
 
-import http.client
 import json
 import os
 import re
 import shutil
 import subprocess
 from collections.abc import Sequence
+from http.client import HTTPConnection, HTTPSConnection
 from pathlib import Path
+from ssl import SSLContext
 from typing import Any
 
 from .certificates import Certificates
@@ -18,6 +19,12 @@ CARGO_TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 API_KEY = "the-bootstrap-key-of-the-conformance-suite"
 FILA_FRAME_BYTES_MAX = 256 * 1024
 FIREMQ_FRAME_BYTES_MAX = 2 * 1024 * 1024
+
+
+def binary() -> str:
+    path = ROOT / os.environ.get("TANDA", CARGO_TARGET / "debug/tanda")
+    assert path.is_file(), f"{path} does not exist: build the broker, or set TANDA"
+    return str(path)
 
 
 def scenario_flags(certificates: Certificates) -> list[str]:
@@ -44,14 +51,12 @@ class Broker:
         self._directory = directory
         has_key = any(API_KEY in flag for flag in flags)
         self._login = {"Authorization": f"Bearer {API_KEY}"} if has_key else {}
-        binary = ROOT / os.environ.get("TANDA", CARGO_TARGET / "debug/tanda")
-        assert binary.is_file(), f"{binary} does not exist: build the broker, or set TANDA"
         names = ["fila", "firemq", "http", "amqp"]
         if any(flag.startswith("--tls-certificate") for flag in flags):
             names += ["fila-tls", "firemq-tls", "http-tls"]
         listeners = [f"--{name}=127.0.0.1:{(fixed_ports or {}).get(name, 0)}" for name in names]
         unused = ["--no-amqp-tls", "--no-amaquet", "--no-amaquet-tls"]
-        self._command = [str(binary), "serve", "--data-dir=data", *listeners, *unused, *flags]
+        self._command = [binary(), "serve", "--data-dir=data", *listeners, *unused, *flags]
         self._launch()
 
     def _launch(self) -> None:
@@ -95,8 +100,14 @@ class Broker:
         self.kill()
         shutil.rmtree(self._directory / "data", ignore_errors=True)
 
-    def request(self, method: str, path: str, body: Json | None = None) -> tuple[int, Any]:
-        connection = http.client.HTTPConnection("127.0.0.1", self.ports["http"], timeout=TIMEOUT_S)
+    def request(
+        self, method: str, path: str, body: Json | None = None, tls: SSLContext | None = None
+    ) -> tuple[int, Any]:
+        connection = (
+            HTTPSConnection("127.0.0.1", self.ports["http-tls"], timeout=TIMEOUT_S, context=tls)
+            if tls
+            else HTTPConnection("127.0.0.1", self.ports["http"], timeout=TIMEOUT_S)
+        )
         try:
             headers = {"Content-Type": "application/json", **self._login}
             connection.request(method, f"/api/{path}", None if body is None else json.dumps(body), headers)
@@ -105,8 +116,10 @@ class Broker:
         finally:
             connection.close()
 
-    def api(self, path: str, method: str = "GET", body: Json | None = None) -> Any:
-        status, answer = self.request(method, path, body)
+    def api(
+        self, path: str, method: str = "GET", body: Json | None = None, tls: SSLContext | None = None
+    ) -> Any:
+        status, answer = self.request(method, path, body, tls)
         assert status < 300, f"{method} {path}: {status} {answer}"
         return answer
 
