@@ -35,6 +35,7 @@ RULES = [
     ("get", "overview|attention|access|queue-settings|extensions|deprecated-features", MANAGEMENT),
     ("get", "health/checks|healthchecks|aliveness-test|version|tenants", MANAGEMENT),
     ("get", "running|events", MANAGEMENT),
+    ("put", "applications", MANAGEMENT),
     ("post", "session|scripts/check", MANAGEMENT),
 ]
 

@@ -1,5 +1,7 @@
 //! Schedules, which store a message in their queue at set times.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -106,6 +108,35 @@ pub struct ScheduleRun {
     pub id: String,
     /// Nothing was stored, because the queue knew the deduplication key.
     pub duplicate: bool,
+}
+
+/// The body of `PUT .../applications/{name}/schedules`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ScheduleList {
+    /// All schedules of the application. Each name occurs once.
+    pub schedules: Vec<ScheduleListEntry>,
+    /// Checks the list and changes nothing. Its queues need not exist.
+    #[serde(default)]
+    pub dry_run: bool,
+}
+
+/// An entry of a [`ScheduleList`]. Its `replace` has no effect.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ScheduleListEntry {
+    pub queue: String,
+    pub name: String,
+    #[serde(flatten)]
+    pub spec: ScheduleSpec,
+}
+
+/// The response of `PUT .../applications/{name}/schedules`.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ScheduleListResult {
+    /// The sorted names of the schedules that have left the list, or their queue.
+    pub deleted: Vec<String>,
+    /// By the schedule's name, why its pattern may have other times than were meant.
+    pub warnings: BTreeMap<String, Vec<String>>,
 }
 
 /// An entry of `tanda_schedules` in definitions.

@@ -20,6 +20,13 @@ pub(crate) enum Replacement {
 }
 
 impl Replacement {
+    pub(crate) fn former_jobs(&self) -> &[String] {
+        match self {
+            Self::Any => &[],
+            Self::Own { former_jobs } => former_jobs,
+        }
+    }
+
     pub(crate) async fn set(
         self,
         target: &mut impl Admin,
@@ -48,6 +55,6 @@ impl Replacement {
     }
 }
 
-fn owner(spec: &ScheduleSpec) -> Owner {
+pub(crate) fn owner(spec: &ScheduleSpec) -> Owner {
     Owner::of(&spec.message, &spec.message.fairness_key)
 }

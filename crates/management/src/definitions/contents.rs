@@ -1,7 +1,10 @@
 //! Reads what an export needs of virtual hosts. The number of requests follows the number of
 //! objects, and not that of virtual hosts.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use tanda_model::{
     BindingInfo, ExchangeInfo, Outcome, Quota, Subject, VhostId, VhostInfo,
@@ -81,7 +84,32 @@ async fn schedules(
     vhosts: &[VhostInfo],
     queues: &ByVhost<NamedQueue<QueueDefinition>>,
 ) -> Result<ByVhost<NamedQueue<ScheduleReport>>, ClientError> {
+    let scheduled = scheduled_queues(client, vhosts).await?;
     let mut all = ByVhost::new();
+    for (vhost, queues) in queues {
+        for (name, _) in queues {
+            consume_budget().await;
+            if scheduled.contains(&(*vhost, Arc::clone(name))) {
+                let found: &mut Vec<_> = all.entry(*vhost).or_default();
+                let start = found.len();
+                let add = |it| {
+                    found.push((Arc::clone(name), it));
+                    Ok::<_, ClientError>(())
+                };
+                if !visit_schedules(client, *vhost, name, add).await? {
+                    found.truncate(start);
+                }
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// The queues that may have a schedule, in at least these virtual hosts.
+pub(crate) async fn scheduled_queues(
+    client: &LocalClient,
+    vhosts: &[VhostInfo],
+) -> Result<BTreeSet<(VhostId, Arc<str>)>, ClientError> {
     // A cluster's slices can lack a queue that moves or has no leader. Only a sample from the group
     // that serves a queue proves that it has no schedule, and only such a sample has a demand.
     let (vhost, is_cluster) = (listing::only(vhosts), client.cluster().is_some());
@@ -96,35 +124,37 @@ async fn schedules(
         selection,
     })
     .await?;
-    let known = samples
-        .into_iter()
-        .filter(|(_, it)| it.demand.is_some() || it.schedules > 0);
-    let known: BTreeMap<_, _> = known
-        .map(|(queue, it)| (queue, it.schedules > 0))
-        .collect_tree();
-    for (vhost, queues) in queues {
-        for (name, _) in queues {
-            consume_budget().await;
-            if *known
-                .get(&(*vhost, Arc::clone(name)))
-                .unwrap_or(&is_cluster)
-            {
-                let found = schedules_of(client, *vhost, name).await?.into_iter();
-                let found = found.map(|it| (Arc::clone(name), it));
-                all.entry(*vhost).or_default().extend(found);
+    let (mut scheduled, mut unscheduled) = (BTreeSet::new(), BTreeSet::new());
+    for (queue, stats) in samples {
+        consume_budget().await;
+        if stats.schedules > 0 {
+            scheduled.insert(queue);
+        } else if stats.demand.is_some() {
+            unscheduled.insert(queue);
+        }
+    }
+    if is_cluster {
+        for (vhost, homes) in listing::homes_by_vhost(client, vhosts).await? {
+            for (name, _) in homes {
+                consume_budget().await;
+                let queue = (vhost, name);
+                if !unscheduled.contains(&queue) {
+                    scheduled.insert(queue);
+                }
             }
         }
     }
-    Ok(all)
+    Ok(scheduled)
 }
 
-/// Empty if the queue has been deleted.
-async fn schedules_of(
+/// Reads a queue's schedules one page at a time. Returns whether the queue exists.
+pub(crate) async fn visit_schedules<E: From<ClientError>>(
     client: &LocalClient,
     vhost: VhostId,
     queue: &str,
-) -> Result<Vec<ScheduleReport>, ClientError> {
-    let (mut all, mut after) = (Vec::new(), None);
+    mut visit: impl FnMut(ScheduleReport) -> Result<(), E>,
+) -> Result<bool, E> {
+    let mut after = None;
     loop {
         let request = ListSchedules {
             vhost,
@@ -136,13 +166,13 @@ async fn schedules_of(
         };
         let page = match client.ask(request).await? {
             Ok(page) => page,
-            Err(ScheduleError::QueueNotFound) => return Ok(Vec::new()),
-            Err(_) => return Err(ClientError::Unavailable(Outcome::NotExecuted)),
+            Err(ScheduleError::QueueNotFound) => return Ok(false),
+            Err(_) => return Err(ClientError::Unavailable(Outcome::NotExecuted).into()),
         };
-        all.extend(page.schedules);
+        page.schedules.into_iter().try_for_each(&mut visit)?;
         after = page.next;
         if after.is_none() {
-            return Ok(all);
+            return Ok(true);
         }
     }
 }

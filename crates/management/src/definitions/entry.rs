@@ -125,6 +125,14 @@ impl Entry {
         }
     }
 
+    pub(super) fn set(&mut self, key: &str, object: Object) {
+        self.fields.insert(key.to_owned(), object.into());
+    }
+
+    pub(super) fn into_fields(self) -> Object {
+        self.fields
+    }
+
     pub(super) fn note(&mut self, note: String) {
         self.notes.push(note);
     }

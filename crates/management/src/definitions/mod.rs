@@ -10,7 +10,7 @@ mod applied_users;
 pub(crate) mod apply;
 mod change;
 mod configured;
-mod contents;
+pub(crate) mod contents;
 pub(crate) mod dependents;
 mod document;
 mod dry_run;
@@ -32,6 +32,7 @@ mod refusal;
 mod report;
 mod routes;
 pub(crate) mod schedule;
+pub(crate) mod schedule_list;
 mod storable;
 mod target;
 #[cfg(test)]

@@ -41,7 +41,7 @@ const PUBLISH_HEADERS: [(&str, &str); 6] = [
 ];
 
 /// A valid schedule.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct NewSchedule {
     pub(crate) spec: Box<ScheduleSpec>,
     pub(crate) starts_paused: bool,
@@ -57,7 +57,7 @@ impl NewSchedule {
         Self::read(name, &mut Entry::new(fields))
     }
 
-    fn read(name: &str, entry: &mut Entry) -> Result<Self, String> {
+    pub(super) fn read(name: &str, entry: &mut Entry) -> Result<Self, String> {
         for field in STATE_FIELDS {
             entry.take(field);
         }

@@ -12,7 +12,7 @@ use tanda_wire::amqp::Table;
 
 pub use self::calendar::{Calendar, rfc_3339, zone_data_version};
 pub(crate) use self::owner::JOB_HEADER;
-pub use self::owner::Owner;
+pub use self::owner::{APPLICATION_HEADER, Owner};
 use self::pattern::Pattern;
 use crate::Millis;
 

@@ -7,9 +7,10 @@ use tanda_wire::amqp::Table;
 
 use super::ScheduledMessage;
 
-/// The headers with which the SDKs name a job, and the application that declares a schedule.
+/// The header with which the SDKs name a job.
 pub(crate) const JOB_HEADER: &str = "tanda-job";
-const APPLICATION_HEADER: &str = "tanda-application";
+/// The header that names the application whose list has a schedule.
+pub const APPLICATION_HEADER: &str = "tanda-application";
 
 /// Whose jobs a schedule sends. A field is empty if the schedule has no such name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

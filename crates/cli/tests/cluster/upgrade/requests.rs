@@ -56,6 +56,10 @@ const OLD: &[(&str, &str)] = &[
         "PUT /api/tanda/queues/old-created/schedules/yearly",
         r#"{"cron":"@yearly","paused":true}"#,
     ),
+    (
+        "PUT /api/tanda/applications/shop/schedules",
+        r#"{"schedules":[{"queue":"old-created","name":"listed","cron":"@yearly","paused":true}]}"#,
+    ),
     ("GET /api/tanda/queues/old-created/dead-letter-targets", ""),
     (
         "GET /api/tanda/queues/old-created.dlq/messages?origin=old-created",

@@ -46,6 +46,12 @@ impl Problem {
         Self::new(StatusCode::NOT_FOUND, "not_found", message, hint)
     }
 
+    /// Names the part of a request that has failed.
+    pub(crate) fn about(self, part: &str) -> Self {
+        let message = format!("{part}: {}", self.message);
+        Self { message, ..self }
+    }
+
     pub(crate) fn into_rabbitmq(self, method: &Method) -> RabbitError {
         let Self {
             status,

@@ -120,7 +120,7 @@ impl Default for ScanLimiter {
 }
 
 /// A quarter of the requests that the API can have in flight to the shard.
-const REQUESTS_MAX: usize = 16;
+pub(crate) const REQUESTS_MAX: usize = 16;
 
 #[derive(Debug)]
 pub(crate) struct VhostRequests(pub(crate) KeyedSemaphore<String>);

@@ -2,7 +2,7 @@
 
 pub(crate) mod body_budget;
 pub(crate) mod browse;
-mod concurrency;
+pub(crate) mod concurrency;
 mod path_locks;
 pub(crate) mod refresh;
 pub(crate) mod report_feeds;
@@ -13,8 +13,10 @@ pub(crate) mod tasks;
 use std::{ops::Deref, sync::Arc};
 
 use axum::http::StatusCode;
+use tanda_model::VhostId;
 use tanda_runtime::{
     config::Behaviour,
+    login::keyed_semaphore::KeyedSemaphore,
     shard::{ShardStatus, compaction::NodeCompaction},
 };
 use tokio::sync::{Mutex, watch};
@@ -41,6 +43,8 @@ pub(crate) struct ApiState {
     pub(crate) bodies: BodyBudget,
     pub(crate) browsing: Browsing,
     pub(crate) vhost_requests: VhostRequests,
+    /// The requests to the shard that all schedule lists of a virtual host have in flight.
+    pub(crate) schedule_list_requests: KeyedSemaphore<VhostId>,
     pub(crate) sessions: Sessions,
     pub(crate) path_locks: PathLocks,
     pub(crate) scan_limiter: ScanLimiter,
@@ -65,6 +69,7 @@ impl ApiState {
             report_feeds: ReportFeeds::new(&deps.client),
             deps,
             browsing: Browsing::default(),
+            schedule_list_requests: KeyedSemaphore::new(concurrency::REQUESTS_MAX),
             vhost_requests: VhostRequests::default(),
             sessions: Sessions::default(),
             path_locks: PathLocks::default(),

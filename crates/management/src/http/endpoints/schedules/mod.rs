@@ -1,5 +1,7 @@
 //! Sets, lists and controls the schedules of a queue.
 
+mod application;
+
 use axum::{
     extract::{Path, RawQuery},
     http::StatusCode,
@@ -32,6 +34,7 @@ use crate::http::state::{Api, ApiState};
 const PAGE_SCHEDULES_DEFAULT: u32 = 100;
 
 pub(super) fn routes(routes: &mut Routes) {
+    application::routes(routes);
     for queue in [
         "/api/tanda/queues/{name}",
         "/api/tanda/vhosts/{vhost}/queues/{name}",
@@ -137,21 +140,7 @@ async fn set(
     let _guard = condition
         .check(format!("the schedule {:?}", target.name), exists)
         .await?;
-    let request = SetSchedule {
-        vhost: target.vhost,
-        queue: target.queue.clone(),
-        name: target.name.clone(),
-        spec: new.spec,
-        starts_paused: new.starts_paused,
-    };
-    let set = async {
-        let outcome = new
-            .replacement
-            .set(&mut state.client.clone(), request)
-            .await?;
-        outcome.map_err(|error| target.problem(error))
-    };
-    let (outcome, report) = target.audited(set).await?;
+    let (outcome, report) = target.store(new).await?;
     let status = match outcome {
         SetOutcome::Created => StatusCode::CREATED,
         SetOutcome::Changed | SetOutcome::Unchanged => StatusCode::OK,
@@ -252,6 +241,22 @@ impl<'a> Target<'a> {
             name: self.name.clone(),
             action,
         }
+    }
+
+    async fn store(&self, new: NewSchedule) -> Result<(SetOutcome, Box<ScheduleReport>), Problem> {
+        let request = SetSchedule {
+            vhost: self.vhost,
+            queue: self.queue.clone(),
+            name: self.name.clone(),
+            spec: new.spec,
+            starts_paused: new.starts_paused,
+        };
+        let set = async {
+            let mut client = self.state.client.clone();
+            let outcome = new.replacement.set(&mut client, request).await?;
+            outcome.map_err(|error| self.problem(error))
+        };
+        self.audited(set).await
     }
 
     /// The response has no body, because the client may lack the permission to read the schedule.
