@@ -1,5 +1,6 @@
 """The values that arguments accept, and the comparison of a queue's settings."""
 
+import asyncio
 import inspect
 import re
 from collections.abc import Callable
@@ -193,3 +194,41 @@ def test_a_header_that_an_update_has_removed_stays_removed(api: Api) -> None:
     api.settings["ttl-header"] = {"value": None, "source": "default", "replaced": ["tanda-ttl-ms"]}
     api.management.ensure_queue("jobs")
     assert api.changes == []
+
+
+LONG, MANY = "x" * 70_000, range(70_000)
+
+
+def admin():
+    return fila.AsyncClient().admin
+
+
+def subscribe(queue="jobs", **options):
+    return fila.AsyncClient().consumer.subscribe(queue, **options)
+
+
+@pytest.mark.parametrize(
+    ("call", "text"),
+    [
+        (lambda: encoded(headers=dict.fromkeys(map(str, MANY), "")), "message has 70000 headers"),
+        (lambda: encoded(headers={"trace": LONG}), "the header 'trace' has 70000 bytes"),
+        (lambda: encoded(headers={LONG: ""}), "a header's name has 70000 bytes"),
+        (lambda: encoded(headers={"trace": "\ud800"}), "the header 'trace' has a surrogate"),
+        (lambda: encoded(fairness_key=LONG), "fairness_key has 70000 bytes"),
+        (lambda: encoded(idempotency_key=LONG), "idempotency_key has 70000 bytes"),
+        (lambda: encoded(weight=-1), "weight is -1"),
+        (lambda: subscribe(LONG), "queue has 70000 bytes"),
+        (lambda: subscribe(prefetch=2**32), "prefetch is 4294967296"),
+        (lambda: admin().create_queue(LONG), "name has 70000 bytes"),
+        (lambda: admin().create_queue("jobs", max_attempts=-1), "max_attempts is -1"),
+        (lambda: admin().update_queue("jobs", max_attempts=1.5), "max_attempts is 1.5"),
+        (lambda: admin().update_queue("jobs", backoff="linear"), "backoff is 'linear'"),
+        (lambda: admin().redrive("jobs.dlq", count=-1), "count is -1"),
+        (lambda: admin().set_config("key", LONG), "value has 70000 bytes"),
+        (lambda: admin().throttle_bucket("api", *map(str, MANY)), "values has 70000 items"),
+        (lambda: admin().drain_node("2"), "node_id is '2'"),
+    ],
+)
+def test_a_value_that_the_protocol_cannot_hold_is_named_with_advice(call, text):
+    with pytest.raises(tanda.InvalidArgumentError, match=re.escape(text) + ".*; [a-z]"):
+        asyncio.run(call())

@@ -385,5 +385,5 @@ def test_values_outside_the_protocol_are_refused(fields):
 
 
 def test_an_unknown_choice_is_refused():
-    with pytest.raises(InvalidArgumentError, match="'linear' is not one of"):
+    with pytest.raises(InvalidArgumentError, match="backoff is 'linear'; use one of"):
         call_admin(lambda it: it.create_queue("jobs", backoff="linear"), b"", [])

@@ -78,8 +78,8 @@ class Message:
 def encode_message(
     message: Message, priority_header: str = PRIORITY_HEADER, ttl_header: str = TTL_HEADER
 ) -> bytes:
-    headers = message.headers or {}
-    _check_types(message)
+    if headers := message.headers or {}:
+        check_headers(headers)
     if (priority := message.priority) is not None:
         if priority not in range(256):
             raise invalid("priority", priority, "use an integer of 0 to 255")
@@ -87,18 +87,18 @@ def encode_message(
     if message.ttl is not None:
         headers = {**headers, ttl_header: str(to_millis("ttl", message.ttl))}
     try:
-        payload = wire.blob(message.payload)
+        payload = wire.blob(message.payload, "the payload")
     except TypeError:
         kind = type(message.payload).__name__
         raise TypeError(f"the payload's type is {kind}; use bytes, str or Message.json") from None
     weight, delay = message.weight, message.delay
     return b"".join(
         (
-            wire.string(message.queue),
+            wire.string(message.queue, "queue"),
             wire.string_map(headers) if headers else b"\0\0",
             payload,
             _key("fairness_key", message.fairness_key),
-            _ABSENT if weight is None else _PRESENT + wire.u32(weight),
+            _ABSENT if weight is None else _PRESENT + wire.u32(weight, "weight"),
             _ABSENT if delay is None else _PRESENT + wire.millis("delay", _delay(delay)),
             _key("idempotency_key", message.idempotency_key),
         )
@@ -122,16 +122,7 @@ def _delay(value: Duration | datetime) -> float:
 
 
 def _key(name: str, value: Key | None) -> bytes:
-    return _ABSENT if value is None else _PRESENT + wire.string(to_key(name, value))
-
-
-def _check_types(message: Message) -> None:
-    if not isinstance(message.queue, str):
-        raise invalid("queue", message.queue, "use a string")
-    if message.weight is not None and not isinstance(message.weight, int):
-        raise invalid("weight", message.weight, "use an integer")
-    if message.headers:
-        check_headers(message.headers)
+    return _ABSENT if value is None else _PRESENT + wire.string(to_key(name, value), name)
 
 
 def check_headers(headers: Mapping[str, str]) -> None:

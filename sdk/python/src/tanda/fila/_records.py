@@ -213,18 +213,20 @@ class ClusterStatus:
 
 
 def encode_key(key: Sequence[KeyPart]) -> bytes:
-    return wire.array(
-        wire.u16, lambda it: wire.choice(KeyKind, it.kind) + wire.string(it.name), key
-    )
+    def part(it: KeyPart) -> bytes:
+        kind = wire.choice(KeyKind, it.kind, "a key part's kind")
+        return kind + wire.string(it.name, "a key part's name")
+
+    return wire.array(wire.u16, part, key, "a key")
 
 
 def encode_throttle(throttle: Throttle) -> bytes:
     def limit(it: Limit) -> bytes:
-        return wire.u64(it.max_deliveries) + wire.millis("per", it.per)
+        return wire.u64(it.max_deliveries, "max_deliveries") + wire.millis("per", it.per)
 
     return (
-        wire.string(throttle.name)
-        + wire.array(wire.u16, limit, throttle.limits)
+        wire.string(throttle.name, "a throttle's name")
+        + wire.array(wire.u16, limit, throttle.limits, "limits")
         + encode_key(throttle.key)
-        + wire.choice(MissingKey, throttle.when_key_missing)
+        + wire.choice(MissingKey, throttle.when_key_missing, "when_key_missing")
     )

@@ -72,7 +72,7 @@ class FilaSession(Session[Reply]):
             self.link.write(self._upgrading.request(api_key))
             await self._upgraded.wait()
             api_key = None  # The connection keeps the login of the request.
-        key = wire.optional(wire.string, api_key)
+        key = wire.optional(wire.string, api_key, "the API key or token")
         offered = _CREDIT_FLOW_CONTROL | _RESUME | (_HTTP_HINTS if upgrade else 0)
         body = wire.u16(_VERSION) + key + wire.u32(offered)
         reply = await self.request(Op.HANDSHAKE, body, 0)
@@ -103,7 +103,7 @@ class FilaSession(Session[Reply]):
 
     async def renew_token(self, token: str) -> None:
         self._renewal_id = self.next_id()
-        body = wire.string("tanda:token") + wire.string(token)
+        body = wire.string("tanda:token") + wire.string(token, "the token")
         await self.request(Op.PING, body, self._renewal_id)
 
     def next_id(self) -> int:

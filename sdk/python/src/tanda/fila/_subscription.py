@@ -39,7 +39,9 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
     ) -> None:
         super().__init__()
         require_count("prefetch", prefetch)
+        wire.u32(prefetch, "concurrency or prefetch")
         self.queue = queue
+        self._encoded_queue = wire.string(queue, "queue")
         self._router = router
         self._leases = leases
         self._owner = owner
@@ -48,7 +50,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         """The address of the queue's leader, while another node forwards the subscription."""
         self._moved_at = -inf
         self._prefetch = prefetch
-        self._throttles = wire.array(wire.u16, encode_throttle, throttles)
+        self._throttles = wire.array(wire.u16, encode_throttle, throttles, "throttles")
         self._session: FilaSession | None = None
         self._is_resumable = False
         """Whether the connection of the latest `Consume` has the capability."""
@@ -188,7 +190,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         if error := session.error:
             raise error._copy()
         self._credit = max(self._credit + self._room(), 1)  # A credit of 0 would mean no limit.
-        body = wire.string(self.queue) + wire.u32(self._credit) + self._throttles
+        body = self._encoded_queue + wire.u32(self._credit) + self._throttles
         self._owner.next_epoch()
         self._is_resumable = session.resumable
         if session.resumable:
@@ -256,7 +258,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
                 self._put(delivery)
 
     def _on_cancelled(self, message_id: bytes) -> None:
-        self._leases.table.cancel(wire.string(self.queue) + message_id)
+        self._leases.table.cancel(self._encoded_queue + message_id)
 
     def _on_interrupted(self, error: TandaError) -> None:
         self._interruption = error

@@ -129,13 +129,12 @@ def frames(op: int, request_id: int, body: bytes, max_frame: int) -> list[bytes]
             return result
 
 
-def _unsigned(size: int, value: int) -> bytes:
+def _unsigned(size: int, value: int, name: str = "a number") -> bytes:
+    """Here and below, `name` says in an error which of the application's values is meant."""
     try:
         return value.to_bytes(size)
-    except OverflowError:
-        raise InvalidArgumentError(f"{value} is outside 0 to {256**size - 1}") from None
-    except AttributeError:
-        raise invalid("an argument", value, "use an integer") from None
+    except OverflowError, AttributeError:
+        raise invalid(name, value, f"use an integer of 0 to {256**size - 1}") from None
 
 
 u8 = functools.partial(_unsigned, 1)
@@ -152,19 +151,28 @@ def optional_millis(name: str, value: Duration | None) -> bytes:
     return optional(u64, None if value is None else to_millis(name, value))
 
 
-def string(value: str) -> bytes:
+def string(value: str, name: str = "a string") -> bytes:
     try:
         data = value.encode()
     except AttributeError:
-        raise invalid("an argument", value, "use a string") from None
+        raise invalid(name, value, "use a string") from None
+    except UnicodeEncodeError as error:
+        text = f"{name} has a surrogate at index {error.start}; use valid Unicode"
+        raise InvalidArgumentError(text) from None
     if len(data) > 0xFFFF:
-        raise InvalidArgumentError(f"a string has {len(data)} bytes; the limit is 65535")
+        raise _too_long(name, len(data), "bytes", 0xFFFF)
     return len(data).to_bytes(2) + data
 
 
-def blob(value: bytes | str) -> bytes:
+def blob(value: bytes | str, name: str = "a value") -> bytes:
     data = value.encode() if isinstance(value, str) else value
-    return _unsigned(4, len(data)) + data
+    if len(data) > 0xFFFF_FFFF:
+        raise _too_long(name, len(data), "bytes", 0xFFFF_FFFF)
+    return len(data).to_bytes(4) + data
+
+
+def _too_long(name: str, size: int, unit: str, limit: int) -> InvalidArgumentError:
+    return InvalidArgumentError(f"{name} has {size} {unit}, and the limit is {limit}; use fewer")
 
 
 type Value = bytes | str
@@ -177,28 +185,35 @@ def value(content: Value | None) -> bytes:
     return (b"\2" if isinstance(content, str) else b"\1") + blob(content)
 
 
-def optional[T](encode: Callable[[T], bytes], value: T | None) -> bytes:
-    return b"\0" if value is None else b"\1" + encode(value)
+def optional[T](encode: Callable[[T, str], bytes], value: T | None, name: str = "a value") -> bytes:
+    return b"\0" if value is None else b"\1" + encode(value, name)
 
 
 def array[T](
-    count: Callable[[int], bytes], encode: Callable[[T], bytes], items: Collection[T]
+    count: Callable[[int], bytes],
+    encode: Callable[[T], bytes],
+    items: Collection[T],
+    name: str = "a list",
 ) -> bytes:
+    if len(items) > (limit := 256 ** len(count(0)) - 1):
+        raise _too_long(name, len(items), "items", limit)
     return count(len(items)) + b"".join(map(encode, items))
 
 
-def string_map(entries: Mapping[str, str]) -> bytes:
-    parts = [u16(len(entries))]
-    for name, value in entries.items():
-        parts += string(name), string(value)
+def string_map(headers: Mapping[str, str]) -> bytes:
+    if len(headers) > 0xFFFF:
+        raise _too_long("the message", len(headers), "headers", 0xFFFF)
+    parts = [len(headers).to_bytes(2)]
+    for name, value in headers.items():
+        parts += string(name, "a header's name"), string(value, f"the header '{name}'")
     return b"".join(parts)
 
 
-def choice(literal: object, value: str | None, first: int = 0) -> bytes:
+def choice(literal: object, value: str | None, name: str, first: int = 0) -> bytes:
     """Encode a member of a `Literal` type by its position, and None as 0."""
     names = get_args(literal)
     if value is not None and value not in names:
-        raise InvalidArgumentError(f"{value!r} is not one of {names}")
+        raise invalid(name, value, f"use one of {names}")
     return u8(0 if value is None else first + names.index(value))
 
 
