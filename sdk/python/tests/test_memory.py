@@ -1,10 +1,12 @@
-"""The local variables of a failed handler must not wait for the cycle collector."""
+"""What the SDK keeps in memory, such as the local variables of a failed handler."""
 
 import asyncio
 import gc
+import json
 import logging
 import sys
 import traceback
+import tracemalloc
 import weakref
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -13,8 +15,11 @@ import pytest
 from peer import TIMEOUT, until
 from queue_peer import queue_peer
 
+import tanda
 from tanda import fila
 from tanda.fila._wire import Op
+from tanda.management import _job_batches
+from tanda.management._http import Http
 
 
 class Download:
@@ -132,3 +137,35 @@ def test_a_task_that_shares_its_error_with_a_handler_continues() -> None:
     endings: list[type] = []
     run_async_worker(handle)
     assert endings == [asyncio.CancelledError]
+
+
+@pytest.mark.parametrize("kind", [tanda.Jobs, tanda.AsyncJobs])
+def test_a_batch_keeps_no_copy_of_its_jobs(kind, monkeypatch):
+    """The copies would have the size of the headers, here over 800 bytes for each job."""
+
+    def request(_, method, path, body=None):
+        settings = {"batch_header": "renamed", "total": len(messages), "final_job": None}
+        return json.dumps(settings).encode()
+
+    async def send():
+        async with jobs:
+            await jobs.send_batch("b", messages)
+
+    monkeypatch.setattr(Http, "request", request)
+    monkeypatch.setattr(_job_batches, "_WINDOW_JOBS", 100, raising=False)
+    headers = dict.fromkeys(map(str, range(25)), "")
+    messages = [fila.Message("jobs", b"", headers=headers)] * 4000
+    with queue_peer() as peer:
+        jobs = kind(addresses=peer.address)
+        tracemalloc.start()
+        try:
+            if kind is tanda.AsyncJobs:
+                asyncio.run(send())
+            else:
+                with jobs:
+                    jobs.send_batch("b", messages)
+            peak = tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+    assert len(peer.of(Op.ENQUEUE)) == len(messages)
+    assert peak < 600 * len(messages)

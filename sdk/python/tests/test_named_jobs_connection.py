@@ -22,6 +22,8 @@ from tanda.fila import _wire as wire
 from tanda.fila._upgrade import UpgradeExchange
 from tanda.fila._wire import Op
 from tanda.jobs import Cron, Definition, Every, _queues
+from tanda.jobs._wait import Wait
+from tanda.management import Management
 
 Script = Callable[[Connection], None]
 
@@ -276,3 +278,15 @@ jobs.close()
         env = os.environ | {"URL": f"http://{address}", "PYTHONPATH": os.pathsep.join(sys.path)}
         subprocess.run([sys.executable, "-c", program], env=env, check=True, timeout=TIMEOUT)
     assert len(seen) == 4
+
+
+def test_sends_that_began_before_a_creation_ended_do_not_repeat_it(monkeypatch) -> None:
+    """The second send learns that the queue was missing only after the first has created it."""
+    management, created = Management("http://broker.invalid"), []
+    monkeypatch.setattr(management._http, "request", lambda *request: created.append(request))
+    queues, first, second = _queues.Queues(management), Wait(), Wait()
+    queues.create("jobs", first)
+    queues.create("jobs", second)
+    assert len(created) == 1
+    queues.create("jobs", Wait())  # The queue may have been deleted.
+    assert len(created) == 2

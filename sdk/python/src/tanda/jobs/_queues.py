@@ -3,6 +3,7 @@
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
+from math import inf
 from time import monotonic
 from typing import NamedTuple
 
@@ -84,6 +85,7 @@ class Queues:
         self._cache: dict[str, _Cached] = {}
         self._reads: SharedCalls[_Cached] = SharedCalls()
         self._creations: SharedCalls[None] = SharedCalls()
+        self._created_at: dict[str, float] = {}
 
     def adapt_cached(self, message: Message) -> Message | None:
         """Like `adapt`, but return None instead of waiting for a request."""
@@ -150,8 +152,15 @@ class Queues:
         return self.adapt(message, wait)
 
     def create(self, queue: str, wait: Wait | None = None) -> None:
-        creation = self._creations.start(partial(self._create, queue), queue)
-        (wait or Wait()).result(creation, f"the creation of the queue {queue!r}")
+        """Create a queue, unless another call has done so since `wait` began."""
+        wait = wait or Wait()
+
+        def create() -> None:
+            if self._created_at.get(queue, -inf) < wait.started_at:
+                self._create(queue)
+                self._created_at[queue] = monotonic()
+
+        wait.result(self._creations.start(create, queue), f"the creation of the queue {queue!r}")
 
     def apply_limits(self) -> None:
         http = self._management._http

@@ -162,7 +162,7 @@ class AsyncSender(_BaseSender):
             asyncio.AbstractEventLoop, asyncio.Task[AsyncClient | TandaError]
         ] = {}
         self._adapting: dict[tuple[asyncio.AbstractEventLoop, str], asyncio.Event] = {}
-        """For each queue, the end of the latest send's wait for settings."""
+        """For each queue, the end of the latest send's wait for settings and a connection."""
 
     async def client(self) -> AsyncClient:
         if client := self._live():
@@ -213,14 +213,15 @@ class AsyncSender(_BaseSender):
         return Wait(self._limit, has_connected=bool(self._clients))
 
     async def _adapt(self, message: Message, wait: Wait) -> Message:
-        """Return in the order of the calls for the queue, which threads would not keep."""
+        """Connect too, and return in the order of the queue's calls, which no wait would keep."""
         key = asyncio.get_running_loop(), message.queue
         earlier, adapted = self._adapting.get(key), self._queues.adapt_cached(message)
-        if adapted and not earlier:
+        if adapted and not earlier and self._live():
             return adapted
         self._adapting[key] = done = asyncio.Event()
         try:
             adapted = adapted or await self._request(wait, self._queues.adapt, message)
+            await wait.repeat_async(self.client, _CONNECTING)
             if earlier:
                 await earlier.wait()
             return adapted

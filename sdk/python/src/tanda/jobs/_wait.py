@@ -20,11 +20,12 @@ class Wait:
     `reconnect_wait`.
     """
 
-    __slots__ = ("_deadline", "_delay", "_expects_broker", "limit")
+    __slots__ = ("_deadline", "_delay", "_expects_broker", "limit", "started_at")
 
     def __init__(self, limit: float | None = None, has_connected: bool = False) -> None:
         self.limit = limit
-        self._deadline = monotonic() + (limit or Settings.reconnect_wait)
+        self.started_at = monotonic()
+        self._deadline = self.started_at + (limit or Settings.reconnect_wait)
         self._delay = _FIRST_DELAY / 2
         # By default, a wrong URL fails at once.
         self._expects_broker = has_connected or limit is not None

@@ -95,8 +95,9 @@ class AsyncManagement:
         path = functools.partial(self._inner._batch_path, queue, name, fairness_key)
         submission = Submission(queue, name, fairness_key, messages, then)
         header = await self._run(self._inner._batch_header, queue)
-        results = await producer.send_batch(submission.jobs(header))
-        return await self._run(submission.close, self._inner._http, path, results)
+        for window in submission.windows(header):
+            submission.record(await producer.send_batch(window))
+        return await self._run(submission.close, self._inner._http, path)
 
     async def remove(
         self,

@@ -344,8 +344,9 @@ class Management:
             raise invalid("producer", producer, "use the producer of a fila.Client")
         path = functools.partial(self._batch_path, queue, name, fairness_key)
         submission = Submission(queue, name, fairness_key, messages, then)
-        results = producer.send_batch(submission.jobs(self._batch_header(queue)))
-        return submission.close(self._http, path, results)
+        for window in submission.windows(self._batch_header(queue)):
+            submission.record(producer.send_batch(window))
+        return submission.close(self._http, path)
 
     def close_job_batch(
         self,
@@ -427,14 +428,15 @@ class Management:
         )
         self._http.request("PUT", f"/api/queues/{vhost}/{segment(queue)}/{action}", body)
 
-    def _set_schedules(self, application: str, body: object) -> list[str]:
+    def _set_schedules(self, application: str, schedules: object, *, dry_run: bool) -> list[str]:
         def decode(response: Any) -> list[str]:
-            for name, warnings in response["warnings"].items():
-                self._warn_of_pattern(name, warnings)
+            if not dry_run:
+                for name, warnings in response["warnings"].items():
+                    self._warn_of_pattern(name, warnings)
             return list(response["deleted"])
 
         path = f"{self._root}/applications/{segment(application)}/schedules"
-        return self._http.fetch("PUT", path, decode, body)
+        return self._http.fetch("PUT", path, decode, {"schedules": schedules, "dry_run": dry_run})
 
     def _warn_of_pattern(self, name: str, warnings: Sequence[str]) -> None:
         for warning in warnings:

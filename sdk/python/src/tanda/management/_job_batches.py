@@ -1,7 +1,8 @@
 """Job batches, which count how their jobs end and can store a final job."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import KW_ONLY, dataclass, field, replace
+from itertools import batched
 from typing import Any, Literal
 
 from .._arguments import Key, invalid, to_key
@@ -11,6 +12,8 @@ from ._http import Http, decode_record, encode, segment
 from ._schedules import encode_payload
 
 JobBatchState = Literal["open", "closed", "finished", "failed", "cancelled"]
+
+_WINDOW_JOBS = 4096
 
 
 @dataclass(frozen=True)
@@ -72,29 +75,34 @@ class Submission:
         segment(self._name)
         self._key = _key_text(fairness_key)
         self._messages = list(messages)
+        self._receipts: list[Receipt] = []
         # With jobs, an unknown batch means that they are elsewhere, so no final job may run.
         self._closing = encode_closing(then, allow_empty=not self._messages)
         encode(self._closing)
 
-    def jobs(self, header: str | None) -> list[Message]:
+    def windows(self, header: str | None) -> Iterator[list[Message]]:
+        """Yield the jobs in lists, which limits their copies. Pass the results to `record`."""
         if header is None:
             text = f"the queue {self._queue!r} has no batch-header; set one to use job batches"
             raise ManagementError(text, 409, "no_batch_header")
-        return [self._job(it, header) for it in self._messages]
+        for message in self._messages:
+            self._check(message, header)
+        for window in batched(self._messages, _WINDOW_JOBS, strict=False):
+            yield [self._job(it, header) for it in window]
 
-    def close(
-        self, http: Http, path: Callable[[str], str], results: list[Receipt | TandaError]
-    ) -> JobBatch:
-        """Close the batch if it has all jobs. `path` returns the path of an action on the batch."""
-        stored = 0
+    def record(self, results: list[Receipt | TandaError]) -> None:
         for result in results:
             if isinstance(result, TandaError):
                 result.add_note("This call has not closed the job batch. Other jobs may be stored.")
                 raise result
-            stored += not result.duplicate
+            self._receipts.append(result)
+
+    def close(self, http: Http, path: Callable[[str], str]) -> JobBatch:
+        """Close the batch if it has all jobs. `path` returns the path of an action on the batch."""
+        stored = sum(not it.duplicate for it in self._receipts)
         closing = self._closing
-        if stored < len(results):
-            closing = closing | {"duplicates": self._duplicates(results)}
+        if stored < len(self._receipts):
+            closing = closing | {"duplicates": self._duplicates()}
         try:
             if stored and (total := http.fetch("GET", path(""), decode_job_batch).total) < stored:
                 text = f"the batch has only {total} of {stored} new jobs"
@@ -105,25 +113,26 @@ class Submission:
             error.add_note("The jobs were stored, but closing their batch failed.")
             raise
 
-    def _duplicates(self, results: list[Receipt | TandaError]) -> dict[str, str]:
+    def _duplicates(self) -> dict[str, str]:
         """The broker checks the originals, unless this call has stored them."""
-        receipts = [it for it in results if isinstance(it, Receipt)]
-        own = {it.id for it in receipts if not it.duplicate}
+        own = {it.id for it in self._receipts if not it.duplicate}
         return {
             str(receipt.id): _key_text(message.idempotency_key)
-            for message, receipt in zip(self._messages, receipts, strict=True)
+            for message, receipt in zip(self._messages, self._receipts, strict=True)
             if receipt.id not in own
         }
 
-    def _job(self, message: Message, header: str) -> Message:
-        headers = {header: self._name, **(message.headers or {})}
+    def _check(self, message: Message, header: str) -> None:
         for what, found, wanted in (
             ("queue", message.queue, self._queue),
             ("fairness key", _key_text(message.fairness_key) or self._key, self._key),
-            ("batch header", headers[header], self._name),
+            ("batch header", (message.headers or {}).get(header, self._name), self._name),
         ):
             if found != wanted:
                 raise invalid(f"a job's {what}", found, f"it must match the batch's {wanted!r}")
+
+    def _job(self, message: Message, header: str) -> Message:
+        headers = {header: self._name, **(message.headers or {})}
         return replace(message, headers=headers, fairness_key=self._key or None)
 
 
