@@ -112,7 +112,7 @@ func (c *Client) SetSchedules(
 	if err != nil {
 		return nil, err
 	}
-	return list.apply(ctx, c.backend.schedules())
+	return c.backend.schedules().putList(ctx, list)
 }
 
 // Manage returns a management client with the same URL and login. It is nil for a fake.

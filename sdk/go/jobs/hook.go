@@ -18,7 +18,6 @@ var (
 	) (*fila.Worker, error))
 	connectedAddr  = hook.ConnectedAddr.(func(*fila.Client) string)
 	followAddr     = hook.FollowAddr.(func(*manage.Client, func() string))
-	queueNames     = hook.QueueNames.(func(context.Context, *manage.Client) ([]string, error))
 	ownSetting     = hook.OwnSetting.(func(context.Context, *manage.Client, string, string) (any, error))
 	changeSettings = hook.ChangeSettings.(func(context.Context, *manage.Client, string, manage.Settings) error)
 
@@ -29,6 +28,10 @@ var (
 		_ context.Context, _ *manage.Client, method string, path []string, _ url.Values,
 		body, result any,
 	) error)
+	setScheduleList = hook.SetScheduleList.(func(
+		_ context.Context, _ *manage.Client, application string,
+		_ []hook.ScheduleEntry[manage.ScheduleSpec], isDryRun bool,
+	) ([]string, error))
 	upgradeRoute = hook.UpgradeRoute.(func(
 		_ context.Context, _ *manage.Client, route, protocol string,
 	) (io.ReadWriteCloser, error))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"tanda.invalid/tanda/fila"
 	"tanda.invalid/tanda/manage"
@@ -28,19 +27,6 @@ func (s schedule) set(ctx context.Context, api *manage.Client) error {
 		_, err = api.SetSchedule(ctx, s.job.Queue, s.name, spec)
 	}
 	return err
-}
-
-// conflict says why s may not replace a schedule that sends job for tenant, or returns "".
-func (s schedule) conflict(job, tenant string) string {
-	switch {
-	case job == "":
-		return fmt.Sprintf("has a message without a job name instead of the job %q", s.jobNames[0])
-	case !slices.Contains(s.jobNames, job):
-		return fmt.Sprintf("has the job %q instead of the job %q", job, s.jobNames[0])
-	case tenant != "" && tenant != s.job.FairnessKey:
-		return fmt.Sprintf("has the tenant %q instead of %s", tenant, describeTenant(s.job.FairnessKey))
-	}
-	return ""
 }
 
 func (s schedule) specWithJob() manage.ScheduleSpec {

@@ -3,6 +3,12 @@
 // them would be an import cycle.
 package hook
 
+// ScheduleEntry is an entry of the list for SetScheduleList. Spec is manage.ScheduleSpec.
+type ScheduleEntry[Spec any] struct {
+	Queue, Name string
+	Spec        Spec
+}
+
 var (
 	// StartRoutingWorker is the method startRoutingWorker of fila.Consumer.
 	StartRoutingWorker any
@@ -14,8 +20,8 @@ var (
 	// FollowAddr is a func(*manage.Client, func() string). Whenever the function returns another
 	// address, the client's requests start with that host.
 	FollowAddr any
-	// QueueNames is the function queueNames of package manage.
-	QueueNames any
+	// SetScheduleList is the function setScheduleList of package manage.
+	SetScheduleList any
 	// OwnSetting and ChangeSettings are the functions of those names in package manage.
 	OwnSetting, ChangeSettings any
 	// CallRoute, UpgradeRoute and FinalJobRequest are the functions of those names in package

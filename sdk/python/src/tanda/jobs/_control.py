@@ -12,14 +12,16 @@ from urllib.parse import urlencode
 from uuid import UUID
 
 from .._arguments import Key, require_count, to_key
-from .._errors import ManagementError, TandaError
+from .._errors import InvalidArgumentError, ManagementError, TandaError
 from ..fila import Message
 from ..management import JobBatch, Management
-from ._format import APPLICATION_HEADER, NAME_HEADER
+from ..management._client import _in_millis
+from ..management._schedules import encode_payload, zone_name
+from ._format import NAME_HEADER
 from ._lookup import dead_letter_error
 from ._named_batch import BatchId
 from ._queues import Queues, is_missing_queue
-from ._schedules import Cron, Every, Existing, ScheduleEntry, ScheduleList
+from ._schedules import Cron, Every, ScheduleEntry, ScheduleList
 from ._spec import Spec
 
 _NOT_WAITING = "leased", "deciding", "dead_lettering"
@@ -49,21 +51,26 @@ class Control:
         self._queues.apply_limits()
 
     def schedule(self, entry: ScheduleEntry) -> None:
-        self._put(entry, self._queues.adapt(entry.message))
+        try:
+            self._put(entry, self._queues.adapt(entry.message))
+        except ManagementError as error:
+            if not is_missing_queue(error):
+                raise
+            self._put(entry, self._queues.recreate(entry.message))
 
     def set_schedules(self, declared: ScheduleList) -> builtins.list[str]:
-        entries = declared.entries.values()
-        obsolete = declared.obsolete(self._existing({it.message.queue for it in entries}))
-        # A queue may refuse an option, which must precede any change.
-        for entry, message in [(it, self._queues.adapt(it.message)) for it in entries]:
-            self._put(entry, message)
-        for it in obsolete:
-            try:
-                self._management.delete_schedule(it.queue, it.name)
-            except ManagementError as error:
-                if error.code not in ("schedule_not_found", "queue_not_found"):
-                    raise
-        return [it.name for it in obsolete]
+        queues = {it.message.queue for it in declared.entries.values()}
+        try:
+            for queue in queues:
+                self._queues.recent(queue)  # Unlike `adapt`, this creates no queue.
+            return self._put_list(declared, dry_run=False)
+        except ManagementError as error:
+            if not is_missing_queue(error):
+                raise
+        self._put_list(declared, dry_run=True)  # A list that is refused must create no queue.
+        for queue in queues:
+            self._queues.ensure(queue, monotonic())
+        return self._put_list(declared, dry_run=False)
 
     def batch_counts(self, batch: BatchId) -> JobBatch | None:
         try:
@@ -106,52 +113,43 @@ class Control:
                 raise
             return []
 
-    def _put(self, entry: ScheduleEntry, adapted: Message) -> None:
-        when = entry.when
-        if not isinstance(when, Cron | Every):
-            when = Cron(when) if isinstance(when, str) else Every(when)
-
-        def put(message: Message) -> None:
-            request = partial(
-                self._management.set_schedule,
-                message.queue,
-                entry.name,
-                cron=when.pattern if isinstance(when, Cron) else None,
-                time_zone=when.time_zone if isinstance(when, Cron) else None,
-                every=when.interval if isinstance(when, Every) else None,
-                spread=when.spread,
-                catch_up=when.catch_up,
-                payload=message.payload,
-                fairness_key=message.fairness_key,
-                headers=message.headers,
-            )
-            try:
-                request()
-            except ManagementError as error:
-                if error.code != "schedule_taken" or not entry.former_names:
-                    raise
-                # A node that checks no owners would refuse the former names.
-                request(former_jobs=entry.former_names)
-
+    def _put(self, entry: ScheduleEntry, message: Message) -> None:
+        times = entry._times
+        request = partial(
+            self._management.set_schedule,
+            message.queue,
+            entry.name,
+            cron=times.pattern if isinstance(times, Cron) else None,
+            time_zone=times.time_zone if isinstance(times, Cron) else None,
+            every=times.interval if isinstance(times, Every) else None,
+            spread=times.spread,
+            catch_up=times.catch_up,
+            payload=message.payload,
+            fairness_key=message.fairness_key,
+            headers=message.headers,
+        )
         try:
-            put(adapted)
+            request()
         except ManagementError as error:
-            if not is_missing_queue(error):
+            if error.code != "schedule_taken" or not entry.former_names:
                 raise
-            put(self._queues.recreate(entry.message))
+            # A node that checks no owners would refuse the former names.
+            request(former_jobs=entry.former_names)
 
-    def _existing(self, needed: set[str]) -> Iterator[Existing]:
-        """An earlier list may have named any queue, so this reads all that the login may read."""
-        for queue in sorted(needed.union(self._management._queue_names())):
-            try:
-                found = self._management.schedules(queue)
-            except ManagementError as error:
-                if is_missing_queue(error) or (error.status == 403 and queue not in needed):
-                    continue
+    def _put_list(self, declared: ScheduleList, *, dry_run: bool) -> builtins.list[str]:
+        schedules = [
+            _list_entry(it, it.message if dry_run else self._queues.adapt(it.message))
+            for it in declared.entries.values()
+        ]
+        try:
+            return self._management._set_schedules(declared.application, schedules, dry_run=dry_run)
+        except ManagementError as error:
+            if error.code == "schedule_taken":
+                raise InvalidArgumentError(str(error)) from None
+            if error.code not in ("not_found", "method_not_allowed"):
                 raise
-            for it in found:
-                application, job = map(it.message.headers.get, (APPLICATION_HEADER, NAME_HEADER))
-                yield Existing(queue, it.name, application, job, it.message.fairness_key)
+            text = "the broker has no route for a list of schedules; upgrade the broker"
+            raise ManagementError(text, error.status, error.code) from error
 
     def _peek(self, queue: str, filters: dict[str, str]) -> Iterator[Any]:
         query = filters | {"limit": _PAGE_SIZE, "payload_bytes": _PAYLOAD_BYTES}
@@ -163,6 +161,27 @@ class Control:
             yield from messages
             if query["cursor"] is None:
                 return
+
+
+def _list_entry(entry: ScheduleEntry, message: Message) -> dict[str, object]:
+    times, key = entry._times, message.fairness_key
+    rule = (
+        {"cron": times.pattern, "time_zone": zone_name(times.time_zone)}
+        if isinstance(times, Cron)
+        else _in_millis(every=times.interval)
+    )
+    return {
+        "queue": message.queue,
+        "name": entry.name,
+        "former_jobs": entry.former_names,
+        **rule,
+        **_in_millis(spread=times.spread, catch_up=times.catch_up),
+        "message": {
+            **encode_payload(message.payload, ...),
+            "fairness_key": None if key is None else to_key("fairness_key", key),
+            "headers": dict(message.headers or {}),
+        },
+    }
 
 
 def _stored(spec: Spec, message: Any, failed: bool) -> StoredJob:

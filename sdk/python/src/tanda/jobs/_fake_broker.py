@@ -7,7 +7,7 @@ from dataclasses import replace
 from uuid import UUID
 
 from .._arguments import Duration, Key
-from .._errors import ManagementError
+from .._errors import InvalidArgumentError, ManagementError
 from ..fila import Message, Receipt
 from ..fila.testing import AsyncFakeDelivery
 from ..management import JobBatch
@@ -17,7 +17,7 @@ from ._fake_batch import FakeBatch
 from ._fake_job import RecordedJob
 from ._format import APPLICATION_HEADER, NAME_HEADER, ON_DEAD_LETTER_HEADER, TRACK_HEADER
 from ._named_batch import BatchId
-from ._schedules import Existing, ScheduleEntry, ScheduleList, conflict_of
+from ._schedules import ScheduleEntry, ScheduleList
 from ._spec import Spec
 
 
@@ -131,24 +131,28 @@ class FakeBroker:
         pass
 
     def schedule(self, entry: ScheduleEntry) -> None:
-        name, job = entry.name, self._record(entry.message)
-        old = self.schedules.get(name)
-        if (
-            old
-            and old.message.queue == job.message.queue
-            and (conflict := conflict_of(_existing(name, old), entry))
-        ):
-            text = f"the schedule {name!r} {conflict}; use another name"
-            raise ManagementError(text, 409, "schedule_taken")
-        self.schedules[name] = job
+        job = self._record(entry.message)
+        if conflict := _conflict(self.schedules.get(entry.name), job, entry):
+            raise ManagementError(conflict, 409, "schedule_taken")
+        self.schedules[entry.name] = job
 
     def set_schedules(self, declared: ScheduleList) -> builtins.list[str]:
-        obsolete = declared.obsolete(_existing(*it) for it in self.schedules.items())
-        jobs = {name: self._record(it.message) for name, it in declared.entries.items()}
-        for it in obsolete:
-            del self.schedules[it.name]
+        jobs = {}
+        for name, entry in declared.entries.items():
+            headers = {**(entry.message.headers or {}), APPLICATION_HEADER: declared.application}
+            jobs[name] = self._record(replace(entry.message, headers=headers))
+            if conflict := _conflict(self.schedules.get(name), jobs[name], entry):
+                raise InvalidArgumentError(conflict)
+        deleted = sorted(
+            name
+            for name, old in self.schedules.items()
+            if old._header(APPLICATION_HEADER) == declared.application
+            if name not in jobs or jobs[name].message.queue != old.message.queue
+        )
+        for name in deleted:
+            del self.schedules[name]
         self.schedules.update(jobs)
-        return [it.name for it in obsolete]
+        return deleted
 
     def list(self, spec: Spec, failed: bool, tenant: Key | None, limit: int) -> list[StoredJob]:
         return [
@@ -185,5 +189,15 @@ def _dead_letter_job(failed: RecordedJob, name: str) -> Message:
     )
 
 
-def _existing(name: str, job: RecordedJob) -> Existing:
-    return Existing(job.message.queue, name, job._header(APPLICATION_HEADER), job.name, job.tenant)
+def _conflict(old: RecordedJob | None, new: RecordedJob, entry: ScheduleEntry) -> str | None:
+    """Say why the broker would not replace the schedule of `old`."""
+    if old is None or old.message.queue != new.message.queue:
+        return None
+    owner, application = old._header(APPLICATION_HEADER), new._header(APPLICATION_HEADER)
+    if owner and application:
+        is_own, cause = owner == application, f"belongs to the application {owner!r}"
+    else:
+        is_own = old.name in (new.name, *entry.former_names) and old.tenant in ("", new.tenant)
+        tenant = f"the tenant {old.tenant!r}" if old.tenant else "no tenant"
+        cause = f"sends the job {old.name!r} for {tenant}"
+    return None if is_own else f"the schedule {entry.name!r} {cause}; use another name"
