@@ -64,8 +64,8 @@ test("a schedule never replaces another tenant's, even in concurrent calls", asy
   const results = await Promise.allSettled(["a", "b", undefined, "a"].map(schedule));
   const [first, other, none, same] = results.map((it) => it.reason?.message);
   assert.deepEqual([first, same], [undefined, undefined]);
-  assert.match(other, /"daily".*"a".*"b".*another name/);
-  assert.match(none, /"a".*no tenant/);
+  assert.match(other, /"daily".*"a".*another name/);
+  assert.match(none, /the tenant "a"/);
   assert.equal(jobs.schedules.get("daily").job.fairnessKey, "a");
   await jobs.schedule(defineJob("scan", { queue: "other" }), "daily", {}, DAILY);
 });
@@ -75,7 +75,7 @@ test("a schedule never replaces another job's, unless that is a former name", as
   for (const job of [defineJob("old"), scan, scan]) await jobs.schedule(job, "daily", {}, DAILY);
   await assert.rejects(jobs.schedule(defineJob("report"), "daily", {}, DAILY), {
     code: "schedule_taken",
-    message: /"daily".*"scan".*"report"/,
+    message: /"daily".*"scan"/,
   });
   await jobs.schedule(scan, "daily", {}, { ...DAILY, tenant: "adopter" });
 });

@@ -9,7 +9,7 @@ import type { ContinuationStore } from "./continuation.js";
 import type { Dispatcher } from "./dispatcher.js";
 import type { JobMessage, JobWorkerOptions, QueueLimits } from "./model.js";
 import type { ReportStore } from "./report.js";
-import type { Change, ScheduledJob } from "./schedules.js";
+import type { Change } from "./schedules.js";
 
 export interface StoredJob {
   id: string;
@@ -18,17 +18,16 @@ export interface StoredJob {
   error?: string;
 }
 
-export interface ExistingSchedule {
-  queue: string;
-  name: string;
-  message: ScheduledJob;
-}
-
 /** Where `Jobs` keeps its jobs: in a broker, or in memory for tests. */
 export interface Backend {
   readonly management: Management;
   readonly reports: ReportStore;
   readonly continuations: ContinuationStore;
+  readonly scheduler: {
+    set(change: Change): Promise<void>;
+    /** Also deletes the application's other schedules, and returns their names. */
+    setList(application: string, changes: readonly Change[]): Promise<string[]>;
+  };
   readonly lookup: {
     list(queue: string, name: string, state: "waiting" | "failed"): AsyncIterable<StoredJob>;
   };
@@ -41,13 +40,6 @@ export interface Backend {
   sendBatch(batch: Batch): Promise<JobBatch["state"]>;
   batchCounts(batch: BatchId): Promise<JobBatch | undefined>;
   cancelBatch(batch: BatchId): Promise<boolean>;
-  schedule(change: Change): Promise<void>;
-  /** Returns the schedules of all queues that the login may read, which must include `needed`. */
-  existingSchedules(needed: readonly string[]): Promise<ExistingSchedule[]>;
-  /** Rejects if the settings of the message's queue do not suit it. */
-  checkOptions(message: JobMessage): Promise<void>;
-  /** Accepts that the schedule is already gone. */
-  deleteSchedule(queue: string, name: string): Promise<void>;
   /** Resolves once the worker has subscribed. `signal` ends the wait for that. */
   work(dispatcher: Dispatcher, options: JobWorkerOptions, signal: AbortSignal): Promise<Runnable>;
   close(timeoutMs: number): Promise<void>;

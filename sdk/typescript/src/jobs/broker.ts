@@ -9,11 +9,11 @@ import type { Sent } from "../fila/model.js";
 import { UpgradeDroppedError } from "../fila/upgrade.js";
 import type { Route, Worker } from "../fila/worker.js";
 import { Management } from "../management/client.js";
-import { isRefusal, isUnavailable, ManagementError } from "../management/errors.js";
+import { isRefusal, isUnavailable } from "../management/errors.js";
 import { segment } from "../management/http.js";
 import { closeIfComplete, tally, toJobs } from "../management/job-batches.js";
 import type { JobBatch } from "../management/model.js";
-import type { Backend, ExistingSchedule } from "./backend.js";
+import type { Backend } from "./backend.js";
 import type { Batch, BatchId } from "./batch.js";
 import { BrokerContinuations } from "./broker-continuations.js";
 import { BrokerReports } from "./broker-reports.js";
@@ -22,7 +22,7 @@ import { Endpoint } from "./endpoint.js";
 import { Lookup } from "./lookup.js";
 import type { JobMessage, JobsOptions, JobWorkerOptions, QueueLimits } from "./model.js";
 import { Queues } from "./queues.js";
-import type { Change } from "./schedules.js";
+import { BrokerSchedules } from "./schedules.js";
 import { SendDeadline } from "./send-deadline.js";
 import { WorkerGroup } from "./worker-group.js";
 
@@ -30,6 +30,7 @@ import { WorkerGroup } from "./worker-group.js";
 export class Broker implements Backend {
   readonly management: Management;
   readonly lookup: Lookup;
+  readonly scheduler: BrokerSchedules;
   readonly reports: BrokerReports;
   readonly continuations: BrokerContinuations;
 
@@ -56,6 +57,7 @@ export class Broker implements Backend {
     this.#onStatus = options.onStatus;
     this.management = new Management(this.#endpoint, { vhost: options.vhost, log: options.log });
     this.lookup = new Lookup(this.#endpoint, this.management, this.#queues);
+    this.scheduler = new BrokerSchedules(this.#endpoint, this.management, this.#queues, log);
     this.reports = new BrokerReports(this.#endpoint, this.lookup, this.#closed.signal);
     this.continuations = new BrokerContinuations(this.#endpoint, this.#queues, (queues) =>
       this.#ensureQueues(queues),
@@ -143,42 +145,6 @@ export class Broker implements Backend {
       if (!isRefusal(error, "batch_finished")) throw error;
       return false;
     }
-  }
-
-  async schedule({ name, message: job, times, jobNames }: Change): Promise<void> {
-    await this.#queues.creating(job.queue, async () => {
-      const { payload, headers, fairnessKey } = await this.#queues.adapt(job);
-      const spec = { ...times, message: { payload, headers, fairnessKey } };
-      await this.management.setSchedule(job.queue, name, spec).catch((error) => {
-        if (!isRefusal(error, "schedule_taken") || jobNames.length === 1) throw error;
-        // A node that checks no owners would refuse the former names.
-        const formerJobs = jobNames.slice(1);
-        return this.management.setSchedule(job.queue, name, { ...spec, formerJobs });
-      });
-    });
-  }
-
-  async existingSchedules(needed: readonly string[]): Promise<ExistingSchedule[]> {
-    const found: ExistingSchedule[] = [];
-    for (const queue of new Set([...needed, ...(await this.#endpoint.queueNames())])) {
-      const schedules = await this.management.schedules(queue).catch((error) => {
-        const isForbidden = error instanceof ManagementError && error.status === 403;
-        if (isForbidden ? !needed.includes(queue) : isRefusal(error, "queue_not_found")) return [];
-        throw error;
-      });
-      for (const { name, message } of schedules) found.push({ queue, name, message });
-    }
-    return found;
-  }
-
-  async checkOptions(job: JobMessage): Promise<void> {
-    await this.#queues.creating(job.queue, () => this.#queues.adapt(job));
-  }
-
-  async deleteSchedule(queue: string, name: string): Promise<void> {
-    await this.management.deleteSchedule(queue, name).catch((error) => {
-      if (!isRefusal(error, "schedule_not_found", "queue_not_found")) throw error;
-    });
   }
 
   work(dispatcher: Dispatcher, options: JobWorkerOptions, signal: AbortSignal): Promise<Worker> {

@@ -58,15 +58,9 @@ export class Endpoint {
     return `${rootPath(this.#vhost)}/reports`;
   }
 
-  /** Omits the names that no URL can contain. */
-  async queueNames(): Promise<string[]> {
-    type Queues = { name: string }[];
-    // Only the first route knows the login's default virtual host.
-    const queues =
-      this.#vhost === undefined
-        ? (await this.request<{ queues: Queues }>("GET", "/api/tanda/queues")).queues
-        : await this.request<Queues>("GET", `/api/queues/${this.#vhost}?columns=name`);
-    return queues.map((it) => it.name).filter((it) => it !== "." && it !== "..");
+  scheduleListPath(application: string): string {
+    const name = segment("the application's name", application);
+    return `${rootPath(this.#vhost)}/applications/${name}/schedules`;
   }
 
   request<T>(...request: Parameters<Hosts["request"]>): Promise<T> {

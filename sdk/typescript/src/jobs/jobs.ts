@@ -26,8 +26,7 @@ import { sendInWindows } from "./many.js";
 import type * as model from "./model.js";
 import { MESSAGE_OPTIONS, PREPARE_OPTIONS, SCHEDULE_OPTIONS } from "./options.js";
 import { resultOf, statusOf } from "./report.js";
-import { ScheduleList } from "./schedule-list.js";
-import type { Change } from "./schedules.js";
+import { type Change, checkList } from "./schedules.js";
 import { tenantIn, withTenant } from "./scope.js";
 import { Sender } from "./sender.js";
 import { changesOf, finalReport } from "./waiting.js";
@@ -213,7 +212,7 @@ export class Jobs {
     options: model.ScheduleOptions,
   ): Promise<void> {
     return this.#sending(async () =>
-      this.#backend.schedule(await this.#toChange({ definition: job, name, args, options })),
+      this.#backend.scheduler.set(await this.#toChange({ definition: job, name, args, options })),
     );
   }
 
@@ -232,7 +231,8 @@ export class Jobs {
         throw new TypeError("a schedule has no definition; pass the result of job.scheduleEntry");
       }
       const changes = await Promise.all(entries.map((it) => this.#toChange(it)));
-      return new ScheduleList(application, changes).apply(this.#backend);
+      checkList(application, changes);
+      return this.#backend.scheduler.setList(application, changes);
     });
   }
 

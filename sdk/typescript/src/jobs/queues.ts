@@ -201,7 +201,7 @@ export class Queues {
   }
 }
 
-function isMissing(error: unknown): boolean {
+export function isMissing(error: unknown): boolean {
   return hasCode(error, "QueueNotFound") || isRefusal(error, "queue_not_found");
 }
 

@@ -3,19 +3,19 @@ import { TandaError } from "../core/errors.js";
 import { JOB_HEADER } from "../fila/message.js";
 import type { Sent } from "../fila/model.js";
 import type { Runnable } from "../fila/run.js";
-import type { Backend, ExistingSchedule } from "../jobs/backend.js";
+import type { Backend } from "../jobs/backend.js";
 import type { Batch, BatchId } from "../jobs/batch.js";
 import type { Dispatcher } from "../jobs/dispatcher.js";
 import { ON_DEAD_LETTER_HEADER } from "../jobs/headers.js";
 import { parseExact } from "../jobs/integers.js";
 import type { JobMessage, JobStatus, QueueLimits } from "../jobs/model.js";
-import { APPLICATION_HEADER, type Change, conflictOf } from "../jobs/schedules.js";
 import { Management } from "../management/client.js";
 import { ManagementError } from "../management/errors.js";
 import type { JobBatch, ScheduleSpec } from "../management/model.js";
 import { MemoryBatch } from "./batch.js";
 import { MemoryContinuations } from "./continuations.js";
 import { cut, MemoryReports } from "./reports.js";
+import { MemorySchedules } from "./schedules.js";
 
 const OWN_HEADER = /^(tanda-|x-batch)/;
 
@@ -33,6 +33,7 @@ export interface SentJob extends JobStatus {
 export class Memory implements Backend {
   readonly sent: SentJob[] = [];
   readonly schedules = new Map<string, ScheduleSpec & { job: JobMessage }>();
+  readonly scheduler = new MemorySchedules(this.schedules);
   readonly limits = new Map<string, QueueLimits>();
   /** For each failed job, its copy that a handler of `NAME.dlq` gets. */
   readonly deadLetters = new Map<SentJob, SentJob>();
@@ -107,27 +108,6 @@ export class Memory implements Backend {
     return isChanged;
   }
 
-  async schedule(change: Change): Promise<void> {
-    const { name, message: job, times } = change;
-    const old = this.schedules.get(name)?.job;
-    const application = job.headers[APPLICATION_HEADER];
-    const isSameList = application && application === old?.headers[APPLICATION_HEADER];
-    const conflict = old?.queue === job.queue && !isSameList && conflictOf(old, change);
-    if (conflict) {
-      const problem = `the schedule "${name}" ${conflict}; use another name`;
-      throw new ManagementError(409, "schedule_taken", problem);
-    }
-    this.schedules.set(name, { ...times, job });
-  }
-
-  async existingSchedules(): Promise<ExistingSchedule[]> {
-    return Array.from(this.schedules, ([name, { job }]) => ({
-      queue: job.queue,
-      name,
-      message: job,
-    }));
-  }
-
   fail(job: SentJob, error: string): void {
     Object.assign(job, { state: "failed", error });
     const { queue } = job.message;
@@ -144,12 +124,6 @@ export class Memory implements Backend {
   }
 
   async applyLimits(): Promise<void> {}
-
-  async checkOptions(): Promise<void> {}
-
-  async deleteSchedule(queue: string, name: string): Promise<void> {
-    if (this.schedules.get(name)?.job.queue === queue) this.schedules.delete(name);
-  }
 
   async work(dispatcher: Dispatcher): Promise<Runnable> {
     this.dispatchers.add(dispatcher);
