@@ -52,8 +52,9 @@ def test_an_asyncio_handler_inherits_the_context_of_its_workers_creator() -> Non
 HANGING = """
 import sys, threading
 from tanda import fila
+from tanda.fila import _job
 
-fila._job.HUNG_AFTER = 0.05
+_job.HUNG_AFTER = 0.05
 started = threading.Semaphore(0)
 
 def hang(_):
