@@ -6,9 +6,8 @@ import re
 import shutil
 import subprocess
 from collections.abc import Sequence
-from http.client import HTTPConnection, HTTPSConnection
+from http.client import HTTPConnection
 from pathlib import Path
-from ssl import SSLContext
 from typing import Any
 
 from .certificates import Certificates
@@ -101,25 +100,22 @@ class Broker:
         shutil.rmtree(self._directory / "data", ignore_errors=True)
 
     def request(
-        self, method: str, path: str, body: Json | None = None, tls: SSLContext | None = None
+        self, method: str, path: str, body: Json | None = None, reused: HTTPConnection | None = None
     ) -> tuple[int, Any]:
-        connection = (
-            HTTPSConnection("127.0.0.1", self.ports["http-tls"], timeout=TIMEOUT_S, context=tls)
-            if tls
-            else HTTPConnection("127.0.0.1", self.ports["http"], timeout=TIMEOUT_S)
-        )
+        connection = reused or HTTPConnection("127.0.0.1", self.ports["http"], timeout=TIMEOUT_S)
         try:
             headers = {"Content-Type": "application/json", **self._login}
             connection.request(method, f"/api/{path}", None if body is None else json.dumps(body), headers)
             response = connection.getresponse()
             return response.status, json.loads(response.read() or "null")
         finally:
-            connection.close()
+            if not reused:
+                connection.close()
 
     def api(
-        self, path: str, method: str = "GET", body: Json | None = None, tls: SSLContext | None = None
+        self, path: str, method: str = "GET", body: Json | None = None, reused: HTTPConnection | None = None
     ) -> Any:
-        status, answer = self.request(method, path, body, tls)
+        status, answer = self.request(method, path, body, reused)
         assert status < 300, f"{method} {path}: {status} {answer}"
         return answer
 

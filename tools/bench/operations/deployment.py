@@ -3,12 +3,15 @@
 import ssl
 from collections.abc import Iterable
 from contextlib import ExitStack
+from functools import partial
+from http.client import HTTPConnection, HTTPSConnection
 from itertools import batched
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from suite.broker import API_KEY, ROOT, Broker
 from suite.certificates import Certificates
+from suite.checks import TIMEOUT_S
 from suite.cluster import Cluster
 from suite.driver import Driver
 from suite.jobs import Jobs
@@ -42,6 +45,10 @@ class Deployment:
         self.helper.send("job")
         self._template = self.node.api("definitions")["queues"][0]
         self.filled = 0  # The size to which a fixture has grown.
+
+    def connection(self) -> HTTPConnection:
+        kind = partial(HTTPSConnection, context=self.context) if self.context else HTTPConnection
+        return kind("127.0.0.1", self.ports["http"], timeout=TIMEOUT_S)
 
     def jobs(self, driver: Driver, queue: str) -> Jobs:
         jobs = Jobs(driver, self.url, api_key=self.api_key, tls=self.tls)

@@ -1,7 +1,6 @@
 """Operations on the handles of tracked jobs. An SDK gets the calls for all handles at once."""
 
 import json
-import socket
 from collections.abc import Iterator
 from itertools import islice, takewhile
 from urllib.parse import quote
@@ -106,19 +105,15 @@ def watch_with_sdk(jobs: Jobs, handles: list[str]) -> Iterator[Json]:
 
 
 def watch_with_http(trial: Trial, handles: list[str]) -> Iterator[Json]:
-    it = trial.deployment
-    plain = socket.create_connection(("127.0.0.1", it.ports["http"]))
-    link = trial.enter_context(
-        it.context.wrap_socket(plain, server_hostname="127.0.0.1") if it.context else plain
-    )
-    login = f"Authorization: Bearer {it.api_key}\r\n" if it.api_key else ""
-    upgrade = "Host: 127.0.0.1\r\nConnection: Upgrade\r\nUpgrade: tanda-reports\r\n"
-    link.sendall(f"GET /api/tanda/reports HTTP/1.1\r\n{upgrade}{login}\r\n".encode())
-    lines = trial.enter_context(link.makefile())
+    connection, key = trial.deployment.connection(), trial.deployment.api_key
+    login = {"Authorization": f"Bearer {key}"} if key else {}
+    upgrade = {"Connection": "Upgrade", "Upgrade": "tanda-reports"}
+    trial.callback(connection.close)
+    connection.request("GET", "/api/tanda/reports", headers=upgrade | login)
+    lines = trial.enter_context(connection.sock.makefile())
     assert " 101 " in (status := next(lines)), status
     list(takewhile(str.strip, lines))
-    link.sendall(
-        "".join(f"{json.dumps({'id': n, 'handle': h})}\n" for n, h in enumerate(handles)).encode()
-    )
+    watches = (json.dumps({"id": n, "handle": it}) + "\n" for n, it in enumerate(handles))
+    connection.send("".join(watches).encode())
     reports = (json.loads(line)["report"] for line in lines if line.strip())
     return islice((it for it in reports if it["state"] != "running"), len(handles))

@@ -3,10 +3,10 @@
 import argparse
 import signal
 import sys
-from collections.abc import Callable
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from functools import partial
+from functools import cache, partial
 from itertools import groupby
 
 from deployment import Deployment
@@ -27,6 +27,7 @@ from suite.checks import TIMEOUT_S
 from trial import SDKS, Trial
 
 ALL = (*SDKS, "cli", "http")
+FIXTURE_LIMIT_S = 120
 COLUMNS = {
     "wall": "wall ms",
     "broker": "broker CPU ms",
@@ -49,7 +50,6 @@ class Operation:
 # fmt: off
 OPERATIONS = [
     Operation("first send of a process", None, ALL, first_send),
-    Operation("status, N handles", 100, SDKS, partial(on_waiting_jobs, op="status", state="waiting")),
     Operation("inspect, N handles", 100, ALL, partial(on_waiting_jobs, op="inspect", state="waiting")),
     Operation("cancel, N handles", 100, ALL, partial(on_waiting_jobs, op="cancel", cancelled=True)),
     Operation("wait, N handles", 100, SDKS, partial(on_running_jobs, op="wait", state="completed")),
@@ -86,7 +86,6 @@ def main() -> None:
     ]
     if not rows:
         parser.error(f"no row matches; the operations are {[it.name for it in OPERATIONS]}")
-    signal.signal(signal.SIGALRM, time_out)
     print(f"| operation | interface | N | {' | '.join(COLUMNS.values())} | failure |")
     print(f"|---|---|{'---:|' * (len(COLUMNS) + 1)}---|")
     groups = groupby(rows, lambda row: row[0].fixture and (row[0].fixture, row[0].size))
@@ -98,14 +97,15 @@ def measure(rows: list[tuple[Operation, str]], is_cluster: bool, percent: int) -
     """Prints rows that share their brokers, and returns the number of failures."""
     results: list[dict[int, Outcome]] = [{} for _ in rows]
     with ExitStack() as stack:
-        deployment = Deployment(stack, is_cluster)
+        # The first attempt starts the brokers, so that their failure is that of a row.
+        deploy = cache(partial(Deployment, stack, is_cluster))
         for factor in 1, 10:
             for (it, interface), result in zip(rows, results, strict=True):
                 if it.size or factor == 1:
                     # The CLI needs a process for each handle.
                     divisor = 1000 if interface == "cli" and "handles" in it.name else 100
                     size = max((it.size or 0) * percent // divisor, 1) * factor
-                    result[size] = attempt(it, Trial(deployment, interface, size))
+                    result[size] = attempt(it, deploy, interface, size)
     for (it, interface), result in zip(rows, results, strict=True):
         sizes = " / ".join(f"{size:,}" for size in result)
         cells = [cell(name, list(result.values())) for name in COLUMNS]
@@ -114,26 +114,33 @@ def measure(rows: list[tuple[Operation, str]], is_cluster: bool, percent: int) -
     return sum(isinstance(it, str) for result in results for it in result.values())
 
 
-def attempt(operation: Operation, trial: Trial) -> Outcome:
-    deployment = trial.deployment
+def attempt(it: Operation, deploy: Callable[[], Deployment], interface: str, size: int) -> Outcome:
     try:
-        with trial:
-            if operation.fixture and deployment.filled < trial.size:
-                numbers = range(deployment.filled, trial.size)
-                operation.fixture(Trial(deployment, "cli", trial.size), numbers)
-                deployment.filled = trial.size
+        with Trial(deployment := deploy(), interface, size) as trial:
+            if it.fixture and deployment.filled < size:
+                with time_limit(FIXTURE_LIMIT_S), Trial(deployment, "cli", size) as filling:
+                    it.fixture(filling, range(deployment.filled, size))
+                deployment.filled = size
             deployment.add_queues([trial.queue])
             trial.callback(deployment.node.request, "DELETE", f"queues/%2F/{trial.queue}")
-            trial.callback(signal.alarm, 0)
-            signal.alarm(int(TIMEOUT_S))
-            operation.run(trial)
+            with time_limit(TIMEOUT_S):
+                it.run(trial)
     except Exception as error:  # noqa: BLE001 - The table reports every failure.
         return " ".join(f"{type(error).__name__}: {error!s:.300}".replace("|", "/").split())
     return trial.costs
 
 
-def time_out(*_: object) -> None:
-    raise RuntimeError(f"the run took more than {TIMEOUT_S:.0f} s")
+@contextmanager
+def time_limit(seconds: float) -> Iterator[None]:
+    def expire(*_: object) -> None:
+        raise RuntimeError(f"no end after {seconds:.0f} s")
+
+    signal.signal(signal.SIGALRM, expire)
+    signal.alarm(int(seconds))
+    try:
+        yield
+    finally:
+        signal.alarm(0)
 
 
 def cell(name: str, outcomes: list[Outcome]) -> str:

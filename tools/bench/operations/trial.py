@@ -5,10 +5,10 @@ import subprocess
 import time
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from resource import RUSAGE_CHILDREN, getrusage
-from threading import Event, Thread
+from threading import Event, Thread, local
 from typing import Any
 
 from deployment import Deployment
@@ -32,6 +32,7 @@ class Trial(ExitStack):
         self.queue = f"q{time.monotonic_ns()}"
         self.costs: dict[str, float] = {}
         self._client: subprocess.Popen[Any] | None = None
+        self._thread = local()
 
     @contextmanager
     def timed(self) -> Iterator[None]:
@@ -57,7 +58,9 @@ class Trial(ExitStack):
         return self.deployment.jobs(self.driver(sdk), self.queue)
 
     def http(self, path: str, method: str = "GET", body: Json | None = None) -> Any:
-        return self.api(path, method, body, self.deployment.context)
+        if not hasattr(self._thread, "connection"):
+            self._thread.connection = self.enter_context(closing(self.deployment.connection()))
+        return self.api(path, method, body, self._thread.connection)
 
     def cli(self, *arguments: str, lines: int = 0) -> str:
         login = (
