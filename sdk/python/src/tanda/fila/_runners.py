@@ -3,7 +3,6 @@
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable
-from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
 from .._frames import clear_frames
@@ -38,8 +37,11 @@ class TaskRunner:
             if not (is_held and job.begin()):
                 return False
             try:
-                with job.span.current() if job.span else nullcontext():
-                    job.coroutine = run_async(self._handler, job.delivery)
+                job.coroutine = run_async(self._handler, job.delivery)
+                if job.span:
+                    with job.span.current():
+                        await self._pacer.run(job.coroutine)
+                else:
                     await self._pacer.run(job.coroutine)
             except BaseException as error:
                 job.end(error)

@@ -104,27 +104,21 @@ class Dispatcher:
         except UnknownField as error:
             reason = unknown_argument(delivery, error)
             return delivery.postpone(*postponement(delivery, reason, self._log))
-        # Most jobs need neither a middleware nor any bookkeeping, and have no result to send.
-        if self._middleware or job.tenant or self._unique_header in headers:
-            await self._run_wrapped(spec, job)
-        elif (result := await _start(spec, job)) is not None or TRACK_HEADER in headers:
-            await self._finish_async(spec, delivery, await resolve_async(result))
-        return None
-
-    async def _run_wrapped(self, spec: Spec, job: AsyncJob) -> None:
-        key = self._unique_key(delivery := job.delivery)
+        key = self._unique_key(delivery)
         if not self._enter(job, key):
-            return await delivery.postpone(*_OVERLAP)
-        scopes = (it.run(job) for it in self._middleware)
-        result: object = _SUPPRESSED
+            return delivery.postpone(*_OVERLAP)
         try:
-            async with nested_async(scopes) if self._middleware else _UNWRAPPED:
-                result = await run_async(partial(_start, spec), job)
-            if result is not None or TRACK_HEADER in delivery.headers:
-                await self._finish_async(spec, delivery, result)
+            result = await (self._run_wrapped if self._middleware else _start)(spec, job)
+            if result is not None or TRACK_HEADER in headers:
+                await self._finish_async(spec, delivery, await resolve_async(result))
         finally:
             self._leave(job, key)
         return None
+
+    async def _run_wrapped(self, spec: Spec, job: AsyncJob) -> object:
+        async with nested_async(it.run(job) for it in self._middleware):
+            return await run_async(partial(_start, spec), job)
+        return _SUPPRESSED
 
     async def _finish_async(self, spec: Spec, delivery: AsyncDelivery, result: object) -> None:
         if type(result) is Continuation:
