@@ -137,6 +137,9 @@ impl Delivery {
     pub fn json<'a, T: serde::Deserialize<'a>>(&'a self) -> Result<T, crate::PermanentError> {
         // The decoder's own text may quote the payload, and this one reaches logs and histories.
         serde_json::from_slice(self.payload()).map_err(|error| {
+            if is_too_deep(&error) {
+                return crate::PermanentError::new(TOO_DEEP);
+            }
             let problem = if error.is_data() {
                 "a missing or unexpected value"
             } else {
@@ -352,6 +355,16 @@ impl Delivery {
     const fn payload_start(&self) -> usize {
         self.headers_bytes as usize + 4
     }
+}
+
+#[cfg(feature = "json")]
+pub(crate) const TOO_DEEP: &str =
+    "the payload's JSON is nested more than 127 levels deep; flatten it";
+
+/// `serde_json` reports its limit of nesting as a syntax error, whose kind it has only as text.
+#[cfg(feature = "json")]
+pub(crate) fn is_too_deep(error: &serde_json::Error) -> bool {
+    error.is_syntax() && error.to_string().starts_with("recursion limit")
 }
 
 /// Cannot saturate: frame bodies of 4 GiB or more are rejected earlier.

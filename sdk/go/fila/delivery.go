@@ -67,6 +67,8 @@ func (d *Delivery) JSON(v any) error {
 	switch {
 	case err == nil, errors.As(err, new(*json.InvalidUnmarshalError)):
 		return link.Invalid(err) // A wrong argument is no reason to dead-letter the message.
+	case jsontype.IsTooDeep(d.Payload):
+		return &permanentError{jsontype.TooDeep, err}
 	case !json.Valid(d.Payload):
 		return &permanentError{problem, err}
 	}

@@ -35,6 +35,9 @@ func decode[Args any](p *policy, payload []byte, args *Args) error {
 	if json.Unmarshal(payload, args, withoutUnknown) == nil {
 		return fila.Permanent(checkArgs(payload, args))
 	} else if !jsontext.Value(payload).IsValid(jsontext.AllowDuplicateNames(true)) {
+		if jsontype.IsTooDeep(payload) {
+			return fila.Permanent(errors.New(jsontype.TooDeep))
+		}
 		return fila.Permanent(errors.New("the payload is not valid JSON in UTF-8"))
 	}
 	*args = *new(Args)

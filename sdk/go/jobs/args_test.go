@@ -49,6 +49,18 @@ func TestAPayloadThatDoesNotFitNamesTheFieldButNoValue(t *testing.T) {
 	}
 }
 
+func TestNestingBeyondTheDecodersLimitNamesThatLimit(t *testing.T) {
+	for levels, want := range map[int]string{10_000: "<nil>", 10_001: "more than 10000 levels"} {
+		payload := []byte(`{"extra":` + strings.Repeat("[", levels-1) + strings.Repeat("]", levels-1) + "}")
+		delivery := &fila.Delivery{Payload: payload}
+		for _, err := range []error{decode(new(policy), payload, new(order)), delivery.JSON(new(order))} {
+			if !strings.Contains(fmt.Sprint(err), want) || err != nil && !errors.Is(err, fila.ErrPermanent) {
+				t.Errorf("%d levels: %v", levels, err)
+			}
+		}
+	}
+}
+
 func TestArgumentsThatCannotBeEncodedNameTheJobAndTheField(t *testing.T) {
 	cycle := new(order)
 	cycle.Next = cycle

@@ -6,6 +6,7 @@ import * as fc from "fast-check";
 import { defineJob } from "tanda-client";
 import { TestJobs } from "tanda-client/testing";
 import { z } from "zod";
+import { isPermanent } from "../dist/esm/fila/failure.js";
 import { deliver } from "./deliver.js";
 
 const RUNS = { seed: 20_270_104, numRuns: 500 };
@@ -179,4 +180,19 @@ test("an error names only the arguments that are wrong", async () => {
   const job = defineJob("a", { schema: z.object({ id: z.bigint(), count: z.number().max(5) }) });
   const { error } = await deliver(job, '{"id": 1, "count": 6}');
   assert.match(error.message, /invalid: count: Too big[^;]*$/);
+});
+
+test("a payload that is nested too deeply for the stack says so, and is not retried", async () => {
+  for (let levels = 1000; levels < 500_000; levels *= 2) {
+    // Only a long integer makes the worker use recursion.
+    const text = `{"value":${"[".repeat(levels)}${"]".repeat(levels)},"id":9000000000000000}`;
+    const job = { delivery: { payload: Buffer.from(text) } };
+    try {
+      echo.handle(() => {}).run(job);
+      assert.ok(levels < 100_000);
+    } catch (error) {
+      assert.match(error.message, /nested too deeply/);
+      assert.ok(isPermanent(error));
+    }
+  }
 });

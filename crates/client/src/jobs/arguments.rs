@@ -9,6 +9,7 @@ use serde_path_to_error::Segment;
 
 use super::fingerprint::Fingerprint;
 use super::ignored::field_path;
+use crate::delivery::{TOO_DEEP, is_too_deep};
 
 /// Compares the arguments of a send with those that a worker would get.
 pub(super) type Verify<A> = fn(&A, &A) -> bool;
@@ -89,6 +90,7 @@ pub(super) fn decode<A: DeserializeOwned>(
         }
     });
     match (decoded.and_then(|args| json.end().map(|()| args)), unknown) {
+        (Err(error), _) if is_too_deep(&error) => Err(DecodeError::Invalid(TOO_DEEP.to_owned())),
         (Err(error), _) if !error.is_data() => Err(DecodeError::Invalid(format!(
             "the arguments are not valid JSON: {error}"
         ))),

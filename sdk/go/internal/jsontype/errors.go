@@ -1,6 +1,7 @@
 package jsontype
 
 import (
+	"bytes"
 	jsonv1 "encoding/json"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
@@ -12,6 +13,12 @@ import (
 
 // maxNames shortens the path of a cycle.
 const maxNames = 16
+
+// maxDepth is the limit of package jsontext, which exports neither the value nor its error.
+const maxDepth = 10_000
+
+// TooDeep describes a payload for which [IsTooDeep] is true.
+var TooDeep = fmt.Sprintf("the payload's JSON is nested more than %d levels deep; flatten it", maxDepth)
 
 // With this option, an error has its position. It also refuses some types that version 1 accepts,
 // so only the repetition of a failed call uses it.
@@ -50,6 +57,17 @@ func Mismatch(t reflect.Type, payload []byte, options json.Options) (text string
 		text += fmt.Sprintf(": %s needs %v", subject(path), fieldType)
 	}
 	return text
+}
+
+// IsTooDeep reports whether the decoder stops at its limit of nesting.
+func IsTooDeep(payload []byte) bool {
+	dec := jsontext.NewDecoder(bytes.NewBuffer(payload), jsontext.AllowDuplicateNames(true))
+	for {
+		kind := dec.PeekKind()
+		if _, err := dec.ReadToken(); err != nil {
+			return dec.StackDepth() == maxDepth && (kind == '{' || kind == '[')
+		}
+	}
 }
 
 func subject(path string) string {

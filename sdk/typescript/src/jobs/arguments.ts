@@ -15,6 +15,10 @@ export interface Encoded<Args> {
   args: Args;
 }
 
+const TOO_DEEP =
+  "the payload's JSON is nested too deeply for the call stack, which holds a few thousand levels; " +
+  "flatten it";
+
 const strictDecoder = new TextDecoder("utf-8", { fatal: true });
 
 /** Converts the arguments of one definition to and from JSON, without changing a value. */
@@ -46,10 +50,13 @@ export class Arguments<Args> {
   decode(payload: Uint8Array): Eventually<Decoded<Args>> {
     let text: string;
     let json: unknown;
+    let rounded: string | undefined;
     try {
       text = strictDecoder.decode(payload);
       json = parseExact(text);
-    } catch {
+      if (!this.#decoder && isContainer(json)) rounded = argumentWithBigInt(text, json);
+    } catch (error) {
+      if (error instanceof RangeError) throw permanent(new RangeError(TOO_DEEP));
       // The parser's error quotes the payload, which must not reach a log.
       throw permanent(new SyntaxError("the payload is not valid JSON"));
     }
@@ -58,7 +65,6 @@ export class Arguments<Args> {
       const copies = [json];
       return this.#decoder.decode(() => copies.pop() ?? (parseExact(text) as Container));
     }
-    const rounded = argumentWithBigInt(text, json);
     return rounded === undefined ? { args: json as Args } : { problem: roundingProblem(rounded) };
   }
 

@@ -105,6 +105,14 @@ fn other_nulls_are_sent() {
 }
 
 #[test]
+fn nesting_beyond_the_decoders_limit_names_that_limit() {
+    // The arguments' object is the first level.
+    let nested = |levels| (1..levels).fold(serde_json::json!(0), |it, _| vec![it].into());
+    plain(nested(127)).unwrap();
+    assert_refused(plain(nested(128)), &["more than 127 levels"]);
+}
+
+#[test]
 fn an_encoding_error_names_the_argument() {
     assert_refused(plain(BTreeMap::from([((1, 2), 3)])), &["\"value", "key"]);
 }
