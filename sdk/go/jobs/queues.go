@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -31,6 +32,10 @@ type queues struct {
 	limits  *declaredLimits
 	reading singleflight.Group
 	cache   sync.Map // From a queue's name to its cachedSettings.
+
+	creating  singleflight.Group
+	creations atomic.Uint64
+	created   sync.Map // From a queue's name to the value of creations after its last creation.
 }
 
 type cachedSettings struct {
@@ -38,27 +43,27 @@ type cachedSettings struct {
 	expires time.Time
 }
 
-// ensure calls use, and once more after it has created the queue if that was missing. The broker
-// creates NAME.dlq only together with its source NAME, so for such a queue it ensures the source.
+// ensure calls use, and once more after it has created the queue if that was missing. Concurrent
+// calls share one creation.
 func (q *queues) ensure(ctx context.Context, queue string, use func() error) error {
+	before := q.creations.Load()
 	err := use()
 	if !isMissing(err) {
 		return err
 	}
-	q.cache.Delete(queue)
+	err = outlast(ctx, tanda.Retryable, func() error {
+		_, err := share(ctx, &q.creating, queue, func() (struct{}, error) {
+			return struct{}{}, q.createOnce(queue, before)
+		})
+		return err
+	})
 	source, hasSource := strings.CutSuffix(queue, ".dlq")
-	if hasSource {
-		err = q.ensureExists(ctx, source)
-	} else {
-		err = outlast(ctx, tanda.Retryable, func() error { return q.create(ctx, queue) })
-	}
 	if isRefusedLogin(err) {
 		return fmt.Errorf("the queue %q is missing, and creating it needs the grant admin; "+
 			"add that grant, or create %q first: %w", queue, source, err)
 	} else if err != nil {
 		return fmt.Errorf("the queue %q is missing, and creating it failed: %w", queue, unsent{err})
 	}
-	q.reading.Forget(queue) // A read that began before the creation may not find the queue.
 	if err = use(); hasSource && isMissing(err) {
 		return fmt.Errorf("the queue %q exists, but has no dead-letter queue %q; "+
 			"run `tanda queue update %[1]s --dead-letter-queue true`, "+
@@ -78,6 +83,25 @@ func (q *queues) ensureExists(ctx context.Context, queue string) error {
 
 func isMissing(err error) bool {
 	return errors.Is(err, fila.QueueNotFound) || errors.Is(err, manage.QueueNotFound)
+}
+
+// createOnce does nothing if the queue was created since creations had the value before. The broker
+// creates NAME.dlq only together with its source NAME, so for such a queue it ensures the source.
+func (q *queues) createOnce(queue string, before uint64) (err error) {
+	if last, ok := q.created.Load(queue); ok && last.(uint64) > before {
+		return nil
+	}
+	q.cache.Delete(queue)
+	if source, ok := strings.CutSuffix(queue, ".dlq"); ok {
+		err = q.ensureExists(q.alive, source)
+	} else {
+		err = q.create(q.alive, queue)
+	}
+	if err == nil {
+		q.reading.Forget(queue) // A read that began before the creation may not find the queue.
+		q.created.Store(queue, q.creations.Add(1))
+	}
+	return err
 }
 
 func (q *queues) create(ctx context.Context, queue string) error {

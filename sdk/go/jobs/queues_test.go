@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -154,6 +155,39 @@ func TestAnInterruptedCreationLeavesNoSendInDoubt(t *testing.T) {
 	err := b.queues.ensure(ctx, "q", func() error { return fila.QueueNotFound })
 	if !errors.Is(err, context.Canceled) || errors.Is(err, tanda.ErrOutcomeUnknown) {
 		t.Fatal(err)
+	}
+}
+
+func TestCallsShareACreationThatOutlastsItsFirstCaller(t *testing.T) {
+	b, requests := hold(t)
+	var exists atomic.Bool
+	use := func() error {
+		if exists.Load() {
+			return nil
+		}
+		return fila.QueueNotFound
+	}
+	first, cancel := context.WithCancel(t.Context())
+	results, began, refuse := make(chan error), make(chan struct{}), make(chan struct{})
+	go func() { results <- b.queues.ensure(first, "q", use) }()
+	creation := <-requests
+	go func() { results <- b.queues.ensure(t.Context(), "q", use) }()
+	go func() { // This call gets its refusal only after the creation.
+		wait := sync.OnceFunc(func() { close(began); <-refuse })
+		results <- b.queues.ensure(t.Context(), "q", func() error { defer wait(); return use() })
+	}()
+	<-began
+	cancel()
+	if err := <-results; !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	exists.Store(true)
+	fmt.Fprint(creation, "HTTP/1.1 201 X\r\n\r\n{}")
+	creation.Close()
+	second := <-results
+	close(refuse)
+	if err := errors.Join(second, <-results); err != nil || len(requests) > 0 {
+		t.Errorf("%d further requests; error %v", len(requests), err)
 	}
 }
 

@@ -45,6 +45,15 @@ impl<T: Clone + Send + 'static> Cached<T> {
         self.load_unless(accepts, load).await
     }
 
+    /// Returns the result of a load that ends after `since`.
+    pub(super) async fn get_since<F: Future<Output = Result<T, JobError>> + Send + 'static>(
+        &self,
+        since: Instant,
+        load: impl FnOnce(Option<T>) -> F,
+    ) -> Result<T, JobError> {
+        self.load_unless(|it| it.ended_at > since, load).await
+    }
+
     /// Returns the result of a load that starts after this call.
     pub(super) async fn reload<F: Future<Output = Result<T, JobError>> + Send + 'static>(
         &self,

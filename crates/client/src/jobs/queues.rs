@@ -9,6 +9,7 @@ use hyper::Method;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 use tanda_api::settings::{self, SettingSource};
+use tokio::time::Instant;
 
 use super::cached::Cached;
 use super::hosts::Hosts;
@@ -89,16 +90,15 @@ impl Queue {
         self: &Arc<Self>,
         request: impl Fn() -> F,
     ) -> Result<T, JobError> {
+        let started_at = Instant::now();
         match request().await {
             Err(error) if error.is_queue_not_found() => {}
             result => return result,
         }
         let create = |_| Arc::clone(self).create();
-        let created = self.creation.get(|()| false, create).await;
+        let created = self.creation.get_since(started_at, create).await;
         // The queue may exist now, but the caller's request has had no effect.
         created.map_err(JobError::without_doubt)?;
-        // The cached settings, or a read in progress, belong to the time before the creation.
-        self.settings.take().await;
         request().await.map_err(|error| match &self.source {
             Some(source) if error.is_queue_not_found() => JobError::Invalid(format!(
                 "the queue {0:?} exists, but has no dead-letter queue {1:?}; run `tanda queue \
@@ -166,6 +166,8 @@ impl Queue {
         if let Err(JobError::Management(ManagementError::Rejected { status: 403, .. })) = result {
             return Err(JobError::QueueMissing(self.name.clone()));
         }
+        // The cached settings, or a read in progress, belong to the time before the creation.
+        self.settings.take().await;
         result
     }
 
