@@ -22,6 +22,8 @@ class Proxy:
         self.passes_close.set()
         # The HTTP status with which the proxy itself answers an upgrade.
         self.upgrade_refusal: int | None = None
+        # Gets the data of each read from a client.
+        self.on_request: Callable[[bytes], object] = lambda _: None
         self.accepted = 0
         self.request_bytes = 0
         self.reply_bytes = 0
@@ -85,6 +87,7 @@ class Proxy:
                     break
                 if source is client:
                     self.request_bytes += len(data)
+                    self.on_request(data)
                 else:
                     self.reply_bytes += len(data)
                     self.passes_replies.wait()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 
 	"tanda.invalid/tanda/fila"
@@ -67,33 +68,32 @@ func finishedBatch(headers map[string]string) *FinishedBatch {
 	}
 }
 
-// through returns the batch as the middleware leaves it, with the tenant that its jobs then have.
-func (b batch) through(ctx context.Context, middleware chain) (batch, error) {
-	result := batch{id: b.id, always: b.always}
-	for _, m := range b.jobs {
-		initial := originOf(m)
-		err := middleware.collect(ctx, m, func(m fila.Message) {
-			result.jobs = append(result.jobs, initial.reconcile(m))
-		})
-		if err != nil {
-			return batch{}, err
-		}
+// appendJob lets m share equal headers with the preceding job, because a map takes more memory than
+// the rest of a small job.
+func appendJob(jobs []fila.Message, m fila.Message) []fila.Message {
+	if last := len(jobs) - 1; last >= 0 && maps.Equal(jobs[last].Headers, m.Headers) {
+		m.Headers = jobs[last].Headers
 	}
-	if b.final != nil {
-		initial := originOf(*b.final)
-		err := middleware.collect(ctx, *b.final, func(m fila.Message) {
-			if len(result.jobs) > 0 && (m.FairnessKey == initial.tenant || m.FairnessKey == "") {
-				m.FairnessKey = result.jobs[0].FairnessKey // No middleware has named a tenant.
-			}
-			m = initial.reconcile(m)
-			result.final = &m
-		})
-		if err != nil {
-			return batch{}, err
+	return append(jobs, m)
+}
+
+// add appends a job as the middleware leaves it.
+func (b *batch) add(ctx context.Context, m fila.Message, middleware chain) error {
+	initial := originOf(m)
+	return middleware.collect(ctx, m, func(m fila.Message) {
+		b.jobs = appendJob(b.jobs, initial.reconcile(m))
+	})
+}
+
+// setFinal sets the final job as the middleware leaves it. It must follow the other jobs.
+func (b *batch) setFinal(ctx context.Context, m fila.Message, middleware chain) error {
+	initial := originOf(m)
+	return middleware.collect(ctx, m, func(m fila.Message) {
+		if len(b.jobs) > 0 && (m.FairnessKey == initial.tenant || m.FairnessKey == "") {
+			m.FairnessKey = b.jobs[0].FairnessKey // No middleware has named a tenant.
 		}
-	}
-	err := result.adoptTenant()
-	return result, err
+		b.final = new(initial.reconcile(m))
+	})
 }
 
 func (b batch) cancelled() error {
@@ -101,6 +101,7 @@ func (b batch) cancelled() error {
 		ErrBatchCancelled, b.id.Name)
 }
 
+// adoptTenant gives the batch the tenant that its jobs have after the middleware.
 func (b *batch) adoptTenant() error {
 	all := b.jobs
 	if b.final != nil {

@@ -201,11 +201,12 @@ func (b *broker) adapt(ctx context.Context, m fila.Message) (adapted fila.Messag
 func (b *broker) adaptAll(
 	ctx context.Context, jobs []fila.Message,
 ) (adapted []fila.Message, err error) {
-	adapted = make([]fila.Message, len(jobs))
-	for i, m := range jobs {
-		if adapted[i], err = b.adapt(ctx, m); err != nil {
+	adapted = make([]fila.Message, 0, len(jobs))
+	for _, m := range jobs {
+		if m, err = b.adapt(ctx, m); err != nil {
 			return nil, err
 		}
+		adapted = appendJob(adapted, m)
 	}
 	return adapted, nil
 }

@@ -102,6 +102,7 @@ func (d *Definition[Args]) SendBatch(
 ) error {
 	o := newSendOptions(ctx, append(slices.Clip(options), Batch(name)))
 	b := batch{id: manage.JobBatchID{Queue: d.queue, FairnessKey: o.tenant, Name: name}}
+	b.jobs = make([]fila.Message, 0, len(items))
 	key := o.key
 	for i, args := range items {
 		if key != "" {
@@ -111,17 +112,21 @@ func (d *Definition[Args]) SendBatch(
 		if err != nil {
 			return fmt.Errorf("item %d: %w", i, err)
 		}
-		b.jobs = append(b.jobs, m)
+		if err := b.add(ctx, m, client.middleware); err != nil {
+			return err
+		}
 	}
 	if final != nil {
 		m, err := final.message(o.tenant)
 		if err != nil {
 			return err
 		}
-		b.final, b.always = &m, final.always
+		b.always = final.always
+		if err := b.setFinal(ctx, m, client.middleware); err != nil {
+			return err
+		}
 	}
-	b, err := b.through(ctx, client.middleware)
-	if err != nil {
+	if err := b.adoptTenant(); err != nil {
 		return err
 	}
 	return client.backend.sendBatch(ctx, b)

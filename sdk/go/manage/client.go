@@ -368,21 +368,23 @@ func (c *Client) SendJobBatch(
 	if err := c.api.call(ctx, request{method: http.MethodGet, path: c.path(id.Queue, "batch-header")}, &queue); err != nil {
 		return JobBatch{}, err
 	}
-	jobs, err := id.jobs(messages, queue.Header)
-	if err != nil {
+	if err := id.check(messages, queue.Header); err != nil {
 		return JobBatch{}, err
 	}
-	stored := map[string]bool{}
+	stored := map[fila.ID]bool{}
 	// With jobs, an unknown batch means that they are elsewhere, so no final job may run.
-	opts := CloseJobBatchOptions{Then: then, AllowEmpty: len(jobs) == 0, duplicates: map[string]string{}}
-	for i, result := range producer.EnqueueBatch(ctx, jobs) {
-		switch {
-		case result.Err != nil:
-			return JobBatch{}, fmt.Errorf("manage: job %d is unconfirmed, so this call has not closed the batch: %w", i, result.Err)
-		case !result.Duplicate:
-			stored[result.ID.String()] = true
-		case !stored[result.ID.String()]:
-			opts.duplicates[result.ID.String()] = jobs[i].IdempotencyKey
+	opts := CloseJobBatchOptions{Then: then, AllowEmpty: len(messages) == 0, duplicates: map[string]string{}}
+	for start := 0; start < len(messages); start += batchWindow {
+		jobs := id.jobs(messages[start:min(start+batchWindow, len(messages))], queue.Header)
+		for i, result := range producer.EnqueueBatch(ctx, jobs) {
+			switch {
+			case result.Err != nil:
+				return JobBatch{}, fmt.Errorf("manage: job %d is unconfirmed, so this call has not closed the batch: %w", start+i, result.Err)
+			case !result.Duplicate:
+				stored[result.ID] = true
+			case !stored[result.ID]:
+				opts.duplicates[result.ID.String()] = jobs[i].IdempotencyKey
+			}
 		}
 	}
 	batch, err := c.closeIfComplete(ctx, id, uint64(len(stored)), opts)

@@ -11,6 +11,9 @@ import (
 	"tanda.invalid/tanda/fila"
 )
 
+// batchWindow limits the unconfirmed jobs of a batch, and so the memory of their requests.
+const batchWindow = 1024
+
 // JobBatchID identifies a job batch. FairnessKey is "" for jobs without one.
 type JobBatchID struct{ Queue, FairnessKey, Name string }
 
@@ -69,29 +72,40 @@ type JobBatchFilter struct {
 	_ struct{}
 }
 
-// jobs returns copies of the messages that have the batch's header and fairness key.
-func (id JobBatchID) jobs(messages []fila.Message, header string) ([]fila.Message, error) {
+// check fails unless all messages can join the batch. header is the queue's batch-header.
+func (id JobBatchID) check(messages []fila.Message, header string) error {
 	if header == "" {
-		return nil, &Error{http.StatusConflict, NoBatchHeader, fmt.Sprintf(
+		return &Error{http.StatusConflict, NoBatchHeader, fmt.Sprintf(
 			"the queue %q has no batch-header; set one to use job batches", id.Queue)}
 	}
+	for _, m := range messages {
+		name, ok := m.Headers[header]
+		if !ok {
+			name = id.Name
+		}
+		for _, field := range []struct{ name, have, want string }{
+			{"queue", m.Queue, id.Queue},
+			{"fairness key", cmp.Or(m.FairnessKey, id.FairnessKey), id.FairnessKey},
+			{"batch header", name, id.Name},
+		} {
+			if field.have != field.want {
+				return invalid("a job's %s is %q; it must match the batch's %q", field.name, field.have, field.want)
+			}
+		}
+	}
+	return nil
+}
+
+// jobs returns copies of the messages that have the batch's header and fairness key.
+func (id JobBatchID) jobs(messages []fila.Message, header string) []fila.Message {
 	jobs := make([]fila.Message, len(messages))
 	for i, m := range messages {
 		headers := map[string]string{header: id.Name}
 		maps.Copy(headers, m.Headers)
-		m.Headers, m.FairnessKey = headers, cmp.Or(m.FairnessKey, id.FairnessKey)
-		for _, field := range []struct{ name, have, want string }{
-			{"queue", m.Queue, id.Queue},
-			{"fairness key", m.FairnessKey, id.FairnessKey},
-			{"batch header", headers[header], id.Name},
-		} {
-			if field.have != field.want {
-				return nil, invalid("a job's %s is %q; it must match the batch's %q", field.name, field.have, field.want)
-			}
-		}
+		m.Headers, m.FairnessKey = headers, id.FairnessKey
 		jobs[i] = m
 	}
-	return jobs, nil
+	return jobs
 }
 
 func (o CloseJobBatchOptions) request() any {

@@ -62,3 +62,19 @@ test("a duplicate needs an original that has completed or is in the batch", asyn
   await drain();
   assert.deepEqual([joined.length, await batch.cancel()], [1, false]);
 });
+
+test("each job of a batch equals that of a single send", async () => {
+  const job = defineJob("é", { unique: (it) => it.number });
+  const options = { tenant: "acme", priority: 1, delayMs: 5, headers: { a: "b" } };
+  const keys = [undefined, 0, "k", 7n];
+  const items = keys.map((_, number) => ({ number }));
+  const sent = [];
+  const send = (message, next) => {
+    sent.push(message);
+    return next(message);
+  };
+  const jobs = new TestJobs({ middleware: [{ send }] });
+  await jobs.sendBatch(job, "doc", items, { ...options, idempotencyKey: (it) => keys[it.number] });
+  const single = (it) => job.message(it, { ...options, idempotencyKey: keys[it.number] });
+  assert.deepEqual(sent, items.map(single));
+});

@@ -51,6 +51,17 @@ async function listen(t, listener) {
   return `http://127.0.0.1:${server.address().port}`;
 }
 
+test("a batch connects first, and starts no further window after a failure", async (t) => {
+  const events = [];
+  t.mock.method(Endpoint.prototype, "connect", async () => events.push("connect"));
+  t.mock.method(Endpoint.prototype, "request", async () => ({ batch_header: "batch" }));
+  const send = async () => assert.fail(`refused after ${events.push("send")} events`);
+  const jobs = new Jobs({ url: "http://127.0.0.1:1", middleware: [{ send }] });
+  const items = Array.from({ length: 1000 }, () => ({}));
+  await assert.rejects(jobs.sendBatch(defineJob("a"), "doc", items), /refused after 2 events/);
+  assert.deepEqual(events, ["connect", ...Array(256).fill("send")]);
+});
+
 for (const status of [502, 504]) {
   test(`${status} is retryable, with an unknown outcome except for GET`, async (t) => {
     const management = new Management(await listen(t, (_, it) => it.writeHead(status).end()));

@@ -16,6 +16,9 @@ use super::{JobError, JobMessage, Jobs, NewJob, NextSend};
 use crate::management::{CloseJobBatchOptions, FinalJob, JobBatch, JobBatchId, Management};
 use crate::{PermanentError, Receipt};
 
+/// Limits the unconfirmed jobs, each of which takes kilobytes of memory.
+const WINDOW_JOBS: usize = 1024;
+
 /// Jobs of one queue and tenant that the broker counts together, from
 /// [`Definition::batch`](super::Definition::batch).
 /// [`Jobs::batch`] shows their progress.
@@ -41,7 +44,8 @@ pub(super) struct EncodedBatch {
     is_unique: bool,
     /// Has the batch header, so that an empty batch also checks the queue's settings.
     template: JobMessage,
-    messages: Vec<JobMessage>,
+    /// A message takes several times the memory of a job, so each step encodes the jobs anew.
+    jobs: Vec<NewJob>,
     final_job: Option<JobMessage>,
     always: bool,
 }
@@ -85,24 +89,26 @@ impl Batch {
         self.then(job)
     }
 
-    pub(super) fn encode(self) -> Result<EncodedBatch, JobError> {
+    pub(super) fn encode(mut self) -> Result<EncodedBatch, JobError> {
         let tenant = self.tenant.unwrap_or_else(current_tenant);
         let named = self.final_job.as_ref().and_then(|it| it.tenant.clone());
         if let Some(named) = named.as_ref().filter(|_| self.jobs.is_empty()) {
             require_same("tenant", named, &tenant)?;
         }
-        let messages = self.jobs.into_iter().map(|mut job| {
+        for job in &mut self.jobs {
             let own = job.tenant.get_or_insert_with(|| tenant.clone());
             require_same("tenant", own, &tenant)?;
-            let message = job.header(BATCH_HEADER, &self.name).message()?;
-            require_same("queue", &message.queue, self.queue).map(|()| message)
-        });
+            let message = job.clone().message()?;
+            require_same("queue", &message.queue, self.queue)?;
+            // Every definition must be known before the first queue is created.
+            self.is_unique |= message.is_unique();
+        }
         let final_job = |mut job: NewJob| {
             job.tenant.get_or_insert_with(|| tenant.clone());
             job.deferred_message("final job")
         };
         Ok(EncodedBatch {
-            messages: messages.collect::<Result<_, _>>()?,
+            jobs: self.jobs,
             final_job: self.final_job.map(final_job).transpose()?,
             always: self.always,
             name: self.name.clone(),
@@ -134,9 +140,7 @@ impl EncodedBatch {
     }
 
     pub(super) async fn send(mut self, jobs: &Jobs, broker: &Broker) -> Result<(), JobError> {
-        // Every definition must be known before the first queue is created.
-        let is_unique = self.is_unique || self.messages.iter().any(JobMessage::is_unique);
-        let queue = broker.queues.get(&self.template.queue, is_unique);
+        let queue = broker.queues.get(&self.template.queue, self.is_unique);
         let final_settings = match &self.final_job {
             Some(message) => Some(outlast_outage(|| final_settings(broker, message)).await?),
             None => None,
@@ -148,7 +152,9 @@ impl EncodedBatch {
         if self.final_job.is_some() && !self.always {
             settings.require_reports("a final job without `then_always`")?;
         }
-        self.messages.iter().try_for_each(|it| settings.check(it))?;
+        for job in &self.jobs {
+            settings.check(&job.clone().message()?)?;
+        }
 
         let stored = options.note_sends(self.send_all(jobs).await?);
         if let Some((message, settings)) = self.take_final_job().zip(final_settings) {
@@ -179,22 +185,23 @@ impl EncodedBatch {
         require_not_cancelled(&recorder.change(|it| it.close_batch(id, &receipts, final_job))?)
     }
 
-    /// Returns each job's receipt and idempotency key. It waits for all, because a job in transit
-    /// would start a new batch after the caller's cancellation.
+    /// Returns each job's receipt and idempotency key. After a failure it waits for the window's
+    /// other jobs, because one in transit would start a new batch after the caller's cancellation.
     async fn send_all(&mut self, jobs: &Jobs) -> Result<Vec<(Receipt, String)>, JobError> {
-        let messages = take(&mut self.messages).into_iter();
+        let mut unsent = take(&mut self.jobs).into_iter();
+        let name = &self.name;
         let admit = &|message: &JobMessage| {
             let own = &message.fairness_key;
             match self.common_tenant.get_or_init(|| own.clone()) {
                 common if common == own => Ok(()),
                 common => Err(JobError::Invalid(format!(
-                    "the batch {:?} has jobs of the tenants {common:?} and {own:?}; send one \
-                     batch for each tenant",
-                    self.name
+                    "the batch {name:?} has jobs of the tenants {common:?} and {own:?}; send one \
+                     batch for each tenant"
                 ))),
             }
         };
-        let send = |message| async move {
+        let send = |job: NewJob| async move {
+            let message = job.header(BATCH_HEADER, name).message()?;
             // A middleware may change the key.
             let key = OnceLock::new();
             let inspect = |message: &JobMessage| {
@@ -202,9 +209,15 @@ impl EncodedBatch {
                 admit(message)
             };
             let receipt = NextSend::new(jobs, &inspect).send(message).await?;
-            Ok((receipt, key.into_inner().flatten().unwrap_or_default()))
+            Ok::<_, JobError>((receipt, key.into_inner().flatten().unwrap_or_default()))
         };
-        join_all(messages.map(send)).await.into_iter().collect()
+        let mut sent = Vec::with_capacity(unsent.len());
+        while !unsent.as_slice().is_empty() {
+            for result in join_all(unsent.by_ref().take(WINDOW_JOBS).map(send)).await {
+                sent.push(result?);
+            }
+        }
+        Ok(sent)
     }
 
     fn take_final_job(&mut self) -> Option<JobMessage> {

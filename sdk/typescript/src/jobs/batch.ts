@@ -1,6 +1,7 @@
 import { TandaError } from "../core/errors.js";
 import { permanent } from "../fila/failure.js";
-import type { Sent } from "../fila/model.js";
+import type { SentWindow } from "../management/job-batches.js";
+import type { BatchJobs } from "./batch-jobs.js";
 import type { JobMessage } from "./model.js";
 import { describeTenant, tenantIn, withTenant } from "./scope.js";
 import type { Sender } from "./sender.js";
@@ -10,7 +11,7 @@ interface Contents {
   name: string;
   /** The tenant before the middleware has run. */
   tenant: string;
-  messages: JobMessage[];
+  messages: BatchJobs;
   /** The middleware has run for this job. */
   final: JobMessage | undefined;
   always: boolean;
@@ -40,10 +41,8 @@ export class BatchCancelledError extends TandaError {
 export class Batch {
   readonly queue: string;
   readonly name: string;
-  readonly messages: JobMessage[];
+  readonly messages: BatchJobs;
   readonly always: boolean;
-  /** The idempotency key of each job, as the middleware has left it. */
-  readonly keys: (string | undefined)[] = [];
   tenant: string;
 
   readonly #final: JobMessage | undefined;
@@ -67,14 +66,17 @@ export class Batch {
     return this.#final && withTenant(this.#final, this.tenant);
   }
 
-  /** Sends one job through the middleware. */
-  send(message: JobMessage, index: number): Promise<Sent> {
-    this.keys[index] = message.idempotencyKey;
+  /** Sends jobs through the middleware, which may change their idempotency keys. */
+  async send(window: JobMessage[]): Promise<SentWindow> {
+    const keys = window.map((it) => it.idempotencyKey);
     // Waiting for all jobs before the first send would block a middleware that limits concurrency.
-    return this.#sender.send(message, undefined, (it) => {
-      this.#admit(tenantIn(it));
-      this.keys[index] = it.idempotencyKey;
-    });
+    const sends = window.map(async (message, index) =>
+      this.#sender.send(message, undefined, (it) => {
+        this.#admit(tenantIn(it));
+        keys[index] = it.idempotencyKey;
+      }),
+    );
+    return { results: await Promise.allSettled(sends), keys };
   }
 
   #admit(tenant: string): void {

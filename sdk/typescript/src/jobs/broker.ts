@@ -11,7 +11,7 @@ import type { Route, Worker } from "../fila/worker.js";
 import { Management } from "../management/client.js";
 import { isRefusal, isUnavailable } from "../management/errors.js";
 import { segment } from "../management/http.js";
-import { closeIfComplete, tally, toJobs } from "../management/job-batches.js";
+import { closeIfComplete, sendJobs, toJobs } from "../management/job-batches.js";
 import type { JobBatch } from "../management/model.js";
 import type { Backend } from "./backend.js";
 import type { Batch, BatchId } from "./batch.js";
@@ -116,12 +116,16 @@ export class Broker implements Backend {
     const { batch_header: header } = await queues.require(queue, ["batch_header"]);
     // A final job that its queue refuses must fail the call before any job is stored.
     await this.#finalJob(batch);
-    const jobs = toJobs(messages, { queue, name, fairnessKey: batch.tenant, header });
-    const sends = jobs.map(async (it, index) => batch.send(it as JobMessage, index));
-    const { stored, duplicates } = tally(await Promise.allSettled(sends), batch.keys);
+    // Otherwise the time to start the sends would count against each one's wait for a connection.
+    const deadline = new SendDeadline(this.#waitMs, this.#closed.signal);
+    await deadline.run(() => this.client(), isUpgradeUnavailable);
+    const target = { queue, name, fairnessKey: batch.tenant, header };
+    // All jobs have the same options, so only the first window can fail the checks of `toJobs`.
+    const send = (window: JobMessage[]) => batch.send(toJobs(window, target) as JobMessage[]);
+    const { stored, duplicates } = await sendJobs(messages, send);
     const owner = { fairnessKey: batch.tenant || undefined };
     const close = async () => {
-      const closing = { finalJob: await this.#finalJob(batch), allowEmpty: jobs.length === 0 };
+      const closing = { finalJob: await this.#finalJob(batch), allowEmpty: messages.length === 0 };
       return management.closeJobBatch(queue, name, { ...owner, ...closing, duplicates });
     };
     const read = () => management.jobBatch(queue, name, owner);

@@ -16,6 +16,7 @@ import { runWorkers } from "../fila/run.js";
 import type { Management } from "../management/client.js";
 import type { Backend } from "./backend.js";
 import { Batch, BatchCancelledError } from "./batch.js";
+import { BatchJobs } from "./batch-jobs.js";
 import { Broker } from "./broker.js";
 import { Continuations } from "./continuation.js";
 import { type JobDefinition, tenantOf, UNIQUE_HEADER, uniqueQueues } from "./definition.js";
@@ -172,11 +173,12 @@ export class Jobs {
       checkOptions("sendBatch", options, BATCH_OPTIONS);
       checkOptions("final", options.final, { job: true, args: true, always: true });
       const tenant = tenantOf(options.tenant);
-      const build = async (args: Input) => {
+      const messages = new BatchJobs();
+      for (const args of items) {
         const idempotencyKey = options.idempotencyKey?.(args);
-        return job.validMessage(args, { ...options, tenant, idempotencyKey });
-      };
-      const messages = await Promise.all(Array.from(items, build));
+        const built = job.validMessage(args, { ...options, tenant, idempotencyKey });
+        messages.push(built instanceof Promise ? await built : built, idempotencyKey);
+      }
       const last = options.final;
       const final = last && (await this.prepare(last.job, last.args, { tenant }));
       const contents = { queue: job.queue, name, tenant, messages, final, always: !!last?.always };

@@ -25,7 +25,7 @@ import {
   toScheduleRequest,
 } from "./fields.js";
 import { Http, queuePath, segment, stringify } from "./http.js";
-import { closeIfComplete, tally, toJobs } from "./job-batches.js";
+import { closeIfComplete, sendJobs, toJobs } from "./job-batches.js";
 import type * as model from "./model.js";
 import { compare, DEFAULTS, type Setting } from "./settings.js";
 
@@ -293,8 +293,10 @@ export class Management {
     const body = toClosingRequest(finalJob, given.length === 0);
     const header = await this.#batchHeader(queue, signal);
     const jobs = toJobs(given, { queue, name, fairnessKey, header });
-    const keys = jobs.map((it) => it.idempotencyKey);
-    const { stored, duplicates } = tally(await producer.sendBatch(jobs, { signal }), keys);
+    const { stored, duplicates } = await sendJobs(jobs, async (window) => ({
+      keys: window.map((it) => it.idempotencyKey),
+      results: await producer.sendBatch(window, { signal }),
+    }));
     const close = async () =>
       toJobBatch(await this.#http.request("POST", path, signal, { ...body, duplicates }));
     return closeIfComplete(stored, () => this.jobBatch(queue, name, options), close);

@@ -1,10 +1,19 @@
-// Prepares and checks the jobs of `sendJobBatch`.
+// Checks and sends the jobs of `sendJobBatch`.
 
 import { withContext } from "../core/errors.js";
 import { toKey } from "../fila/message.js";
 import type { Key, MessageInput, Sent } from "../fila/model.js";
 import { ManagementError } from "./errors.js";
 import type { JobBatch } from "./model.js";
+
+/** A larger window outlives V8's young generation, and its garbage then accumulates. */
+const WINDOW_JOBS = 256;
+
+/** The outcome and the idempotency key of each job of a window. */
+export interface SentWindow {
+  results: PromiseSettledResult<Sent>[];
+  keys: (Key | undefined)[];
+}
 
 interface Target {
   queue: string;
@@ -33,19 +42,28 @@ export function toJobs(messages: MessageInput[], target: Target): MessageInput[]
 }
 
 /**
- * Returns the number of jobs that are not duplicates, and the duplicates whose originals the broker
- * must check. It throws the first error. `keys` has each job's idempotency key.
+ * Sends the jobs in windows, and throws the first error. It returns the number of jobs that are not
+ * duplicates, and the duplicates whose originals the broker must check.
  */
-export function tally(results: PromiseSettledResult<Sent>[], keys: (Key | undefined)[]) {
-  const sent = results.map((result) => {
-    if (result.status === "fulfilled") return result.value;
-    throw withContext(result.reason, "this call has not closed the batch");
-  });
-  const own = new Set(sent.filter((it) => !it.duplicate).map((it) => it.id));
-  const others = sent.flatMap(({ id }, index): [string, string][] =>
-    own.has(id) ? [] : [[id, toKey<never>("idempotencyKey", keys[index] ?? "")]],
-  );
-  return { stored: own.size, duplicates: others.length ? Object.fromEntries(others) : undefined };
+export async function sendJobs<T>(
+  jobs: Pick<T[], "length" | "slice">,
+  send: (window: T[]) => Promise<SentWindow>,
+) {
+  const own = new Set<string>();
+  const others = new Map<string, string>();
+  for (let start = 0; start < jobs.length; start += WINDOW_JOBS) {
+    const { results, keys } = await send(jobs.slice(start, start + WINDOW_JOBS));
+    for (const [index, result] of results.entries()) {
+      if (result.status === "rejected") {
+        throw withContext(result.reason, "this call has not closed the batch");
+      }
+      const { id, duplicate } = result.value;
+      if (duplicate) others.set(id, toKey<never>("idempotencyKey", keys[index] ?? ""));
+      else own.add(id);
+    }
+  }
+  for (const id of others.keys()) if (own.has(id)) others.delete(id);
+  return { stored: own.size, duplicates: others.size ? Object.fromEntries(others) : undefined };
 }
 
 /** Closes a batch, unless it lacks some of the `stored` jobs. */

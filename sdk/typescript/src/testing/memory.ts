@@ -65,7 +65,12 @@ export class Memory implements Backend {
 
   async sendBatch(batch: Batch): Promise<JobBatch["state"]> {
     const sent: Sent[] = [];
-    for (const [index, it] of batch.messages.entries()) sent.push(await batch.send(it, index));
+    for (const it of batch.messages.slice()) {
+      for (const result of (await batch.send([it])).results) {
+        if (result.status === "rejected") throw result.reason;
+        sent.push(result.value);
+      }
+    }
     const jobsOf = (duplicate: boolean) => {
       const ids = new Set(sent.filter((it) => it.duplicate === duplicate).map((it) => it.id));
       return this.sent.filter((it) => ids.has(it.id));
