@@ -2,27 +2,9 @@
 
 import pytest
 
-from suite.broker import Broker, scenario_flags
 from suite.checks import has, until
+from suite.http_peer import http_peer
 from suite.jobs import url_of
-
-
-@pytest.fixture(scope="module")
-def own_broker(tmp_path_factory, certificates):
-    broker = Broker(tmp_path_factory.mktemp("schedules"), scenario_flags(certificates))
-    try:
-        broker.wait_until_listening()
-        yield broker
-    finally:
-        broker.remove()
-
-
-@pytest.fixture
-def broker(own_broker):
-    """The call reads every queue, so the queues of other scenarios would slow it down."""
-    for queue in own_broker.api("tanda/queues")["queues"]:
-        own_broker.request("DELETE", f"queues/%2F/{queue['name']}")
-    return own_broker
 
 
 def entry(schedule, job="a", text="x", **options):
@@ -153,12 +135,24 @@ def test_the_schedules_are_found_beyond_the_first_page(jobs, broker, name):
     assert len(stored(broker, name)) == 100
 
 
-def test_a_queue_whose_name_no_url_can_contain_does_not_fail_the_call(jobs, broker, name):
-    broker.api("definitions", "POST", {"queues": [{"vhost": "/", "name": it} for it in (".", "..")]})
-    assert {".", ".."} <= {it["name"] for it in broker.api("tanda/queues")["queues"]}
+def test_a_deleted_queue_is_created_again(jobs, broker, name):
     jobs.define("a", name)
-    declare(jobs, name, entry("daily")).ok()
-    assert list(stored(broker, name)) == ["daily"]
+    for _ in range(2):
+        declare(jobs, name, entry("daily", priority=3)).ok()
+        has(stored(broker, name)["daily"]["message"]["headers"], **{"tanda-priority": "3"})
+        broker.request("DELETE", f"queues/%2F/{name}")
+
+
+def test_the_call_is_one_request(open_jobs):
+    with http_peer((200, {"deleted": ["old"], "warnings": {}})) as (url, requests):
+        has(declare(open_jobs(url), "eu/shop").ok(), deleted=["old"])
+    assert [it[:2] for it in requests] == [("PUT", "/api/tanda/applications/eu%2Fshop/schedules")]
+
+
+@pytest.mark.parametrize(("status", "code"), [(404, "not_found"), (405, "method_not_allowed")])
+def test_a_broker_without_the_route_needs_an_upgrade(open_jobs, status, code):
+    with http_peer((status, {"error": {"code": code, "message": "no endpoint"}})) as (url, _):
+        assert "upgrade the broker" in declare(open_jobs(url), "shop").error()["message"]
 
 
 def test_the_call_needs_grants_only_on_its_own_queues(open_jobs, broker, name):

@@ -10,11 +10,13 @@ use super::queues::Queue;
 use super::{JobError, JobMessage, Jobs, NewJob};
 use crate::management::{Management, ManagementError, ScheduleSpec};
 
+pub(super) const APPLICATION_HEADER: &str = "tanda-application";
+
 pub(super) struct JobSchedule {
     name: String,
     /// Lacks the message's headers, whose names depend on the queue.
     spec: ScheduleSpec,
-    pub(super) definition: Spec,
+    definition: Spec,
     pub(super) message: JobMessage,
 }
 
@@ -42,20 +44,10 @@ impl JobSchedule {
         })
     }
 
-    /// Fails if the queue's settings do not suit the job.
-    pub(super) async fn check_options(&self, broker: &Broker) -> Result<(), JobError> {
-        let queue = &self.queue(broker);
-        let headers = queue.create_if_missing(|| queue.headers(&self.message));
-        headers.await.map(drop)
-    }
-
     pub(super) async fn put(&self, broker: &Broker) -> Result<(), JobError> {
         let queue = &self.queue(broker);
         let put = || async move {
-            let headers = queue.headers(&self.message).await?.into_iter();
-            let spec = headers.fold(self.spec.clone(), |it, (name, value)| {
-                it.header(name, value)
-            });
+            let spec = self.spec_with(queue.headers(&self.message).await?);
             let former: Vec<_> = self.former_jobs().collect();
             // A node that checks no owners would refuse the former names.
             match self.send(broker, &spec).await {
@@ -70,32 +62,46 @@ impl JobSchedule {
 
     /// Like [`Self::put`], for the jobs of a fake's schedules.
     pub(super) fn record(self, jobs: &mut BTreeMap<String, JobMessage>) -> Result<(), JobError> {
-        let old = jobs
-            .get(&self.name)
-            .filter(|it| it.queue == self.message.queue);
-        if let Some(old) = old.filter(|_| !self.spec.replace)
-            && let Some(conflict) = self.conflict(Some(old.name()), &old.fairness_key)
-        {
+        if let Some(message) = self.conflict(jobs, None).filter(|_| !self.spec.replace) {
             return Err(JobError::Management(ManagementError::Rejected {
                 status: 409,
                 code: "schedule_taken".to_owned(),
-                message: format!("the schedule {:?} {conflict}; use another name", self.name),
+                message,
             }));
         }
         jobs.insert(self.name, self.message);
         Ok(())
     }
 
-    /// Says why this may not replace a schedule that sends `job` for `tenant`.
-    pub(super) fn conflict(&self, job: Option<&str>, tenant: &str) -> Option<String> {
-        let [old, new] = if !self.definition.names().any(|it| Some(it) == job) {
-            [job, Some(self.definition.name)].map(describe_job)
-        } else if !tenant.is_empty() && tenant != self.message.fairness_key {
-            [tenant, &*self.message.fairness_key].map(describe_tenant)
-        } else {
-            return None;
+    /// Says why the broker would not let this replace the fake's schedule of its name.
+    pub(super) fn conflict(
+        &self,
+        jobs: &BTreeMap<String, JobMessage>,
+        application: Option<&str>,
+    ) -> Option<String> {
+        let Self { name, message, .. } = self;
+        let old = jobs.get(name).filter(|it| it.queue == message.queue)?;
+        let (job, tenant) = (old.name(), &old.fairness_key);
+        let (is_own, cause) = match old.headers.get(APPLICATION_HEADER).zip(application) {
+            Some((owner, own)) => (
+                owner == own,
+                format!("belongs to the application {owner:?}"),
+            ),
+            None => (
+                self.definition.names().any(|it| it == job)
+                    && (tenant.is_empty() || *tenant == message.fairness_key),
+                match tenant.as_str() {
+                    "" => format!("sends the job {job:?} for no tenant"),
+                    _ => format!("sends the job {job:?} for the tenant {tenant:?}"),
+                },
+            ),
         };
-        Some(format!("has {old} instead of {new}"))
+        (!is_own).then(|| format!("the schedule {name:?} {cause}; use another name"))
+    }
+
+    pub(super) fn spec_with(&self, headers: BTreeMap<String, String>) -> ScheduleSpec {
+        let add = |spec: ScheduleSpec, (name, value)| spec.header(name, value);
+        headers.into_iter().fold(self.spec.clone(), add)
     }
 
     async fn send(&self, broker: &Broker, spec: &ScheduleSpec) -> Result<(), JobError> {
@@ -105,27 +111,13 @@ impl JobSchedule {
         broker.hosts.change(put).await.map(drop)
     }
 
-    fn former_jobs(&self) -> impl Iterator<Item = &'static str> {
+    pub(super) fn former_jobs(&self) -> impl Iterator<Item = &'static str> {
         let names = self.definition.names();
         names.filter(|it| *it != self.definition.name)
     }
 
-    fn queue(&self, broker: &Broker) -> Arc<Queue> {
+    pub(super) fn queue(&self, broker: &Broker) -> Arc<Queue> {
         let message = &self.message;
         broker.queues.get(&message.queue, message.is_unique())
-    }
-}
-
-fn describe_job(name: Option<&str>) -> String {
-    match name {
-        Some(name) => format!("the job {name:?}"),
-        None => "a message without a job name".to_owned(),
-    }
-}
-
-fn describe_tenant(tenant: &str) -> String {
-    match tenant {
-        "" => "no tenant".to_owned(),
-        tenant => format!("the tenant {tenant:?}"),
     }
 }

@@ -1,16 +1,13 @@
-//! The list of an application's schedules. A header in each schedule's job names the application.
+//! The list of an application's schedules.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde_json::{Value, json};
 
 use super::broker::Broker;
-use super::message::NAME_HEADER;
-use super::schedule::JobSchedule;
+use super::schedule::{APPLICATION_HEADER, JobSchedule};
 use super::{JobError, JobMessage, Jobs, NewJob};
-use crate::management::{Management, ManagementError, Schedule, ScheduleSpec};
-
-const APPLICATION_HEADER: &str = "tanda-application";
+use crate::management::{Management, ManagementError, ScheduleSpec};
 
 /// An item of the list for [`Jobs::set_schedules`](super::Jobs::set_schedules).
 #[derive(Debug, Clone)]
@@ -34,13 +31,10 @@ pub(super) struct ScheduleList<'a> {
     schedules: BTreeMap<String, JobSchedule>,
 }
 
-/// A schedule that a queue already has.
-struct Existing {
-    name: String,
-    queue: String,
-    application: Option<String>,
-    job: Option<String>,
-    tenant: String,
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Apply,
+    DryRun,
 }
 
 impl<'a> ScheduleList<'a> {
@@ -55,7 +49,6 @@ impl<'a> ScheduleList<'a> {
         }
         let mut schedules = BTreeMap::new();
         for ScheduleEntry { name, times, job } in entries {
-            let job = job.header(APPLICATION_HEADER, application);
             let schedule = JobSchedule::new(jobs, &name, times, job).await?;
             if schedules.insert(name.clone(), schedule).is_some() {
                 return Err(JobError::Invalid(format!(
@@ -71,21 +64,20 @@ impl<'a> ScheduleList<'a> {
 
     /// Sets the schedules, and deletes the application's others. Returns the names of those.
     pub(super) async fn apply(&self, broker: &Broker) -> Result<Vec<String>, JobError> {
-        let obsolete = self.obsolete(self.read_existing(broker).await?)?;
+        match self.send(broker, Mode::Apply).await {
+            Err(error) if error.is_queue_not_found() => {}
+            result => return result,
+        }
+        // A list that is refused must create no queue.
+        self.send(broker, Mode::DryRun).await?;
+        let mut queues = BTreeMap::new();
         for schedule in self.schedules.values() {
-            schedule.check_options(broker).await?;
+            queues.insert(&schedule.message.queue, schedule.queue(broker));
         }
-        for schedule in self.schedules.values() {
-            schedule.put(broker).await?;
+        for queue in queues.values() {
+            queue.create_if_missing(|| queue.current_settings()).await?;
         }
-        for Existing { name, queue, .. } in &obsolete {
-            let delete = |host: Management| async move { host.delete_schedule(queue, name).await };
-            match broker.hosts.change(delete).await {
-                Err(it) if it.has_code("schedule_not_found") || it.is_queue_not_found() => {}
-                result => result?,
-            }
-        }
-        Ok(obsolete.into_iter().map(|it| it.name).collect())
+        self.send(broker, Mode::Apply).await
     }
 
     /// Like [`Self::apply`], for the jobs of a fake's schedules.
@@ -93,110 +85,56 @@ impl<'a> ScheduleList<'a> {
         self,
         jobs: &mut BTreeMap<String, JobMessage>,
     ) -> Result<Vec<String>, JobError> {
-        let existing = jobs.iter().map(|(name, job)| Existing::in_fake(name, job));
-        let obsolete = self.obsolete(existing.collect())?;
-        for old in &obsolete {
-            jobs.remove(&old.name);
+        let (application, mut all) = (self.application, self.schedules.values());
+        if let Some(conflict) = all.find_map(|it| it.conflict(jobs, Some(application))) {
+            return Err(JobError::Invalid(conflict));
         }
-        let listed = self.schedules.into_iter();
-        jobs.extend(listed.map(|(name, it)| (name, it.message)));
-        Ok(obsolete.into_iter().map(|it| it.name).collect())
+        let obsolete = jobs.extract_if(.., |name, old| {
+            let new = self.schedules.get(name);
+            old.headers.get(APPLICATION_HEADER).map(String::as_str) == Some(application)
+                && new.is_none_or(|it| it.message.queue != old.queue)
+        });
+        let deleted = obsolete.map(|it| it.0).collect();
+        for (name, JobSchedule { mut message, .. }) in self.schedules {
+            (message.headers).insert(APPLICATION_HEADER.to_owned(), application.to_owned());
+            jobs.insert(name, message);
+        }
+        Ok(deleted)
     }
 
-    /// An earlier list may have named any queue, so this reads all that the login may read.
-    async fn read_existing(&self, broker: &Broker) -> Result<Vec<Existing>, JobError> {
-        let listed = self.schedules.values().map(|it| it.message.queue.clone());
-        let needed: BTreeSet<_> = listed.collect();
-        let mut found = Vec::new();
-        for queue in needed.union(&broker.hosts.read(queue_names).await?) {
-            let read = |host: Management| async move { host.schedules(queue, None).await };
-            match broker.hosts.read(read).await {
-                Err(JobError::Management(ManagementError::Rejected { status: 403, .. }))
-                    if !needed.contains(queue) => {}
-                Err(error) if error.is_queue_not_found() => {}
-                result => found.extend(result?.into_iter().map(|it| Existing::new(queue, it))),
+    async fn send(&self, broker: &Broker, mode: Mode) -> Result<Vec<String>, JobError> {
+        let mut schedules = Vec::new();
+        for (name, it) in &self.schedules {
+            let headers = match mode {
+                Mode::Apply => it.queue(broker).headers(&it.message).await?,
+                Mode::DryRun => it.message.headers.clone(),
+            };
+            let mut entry = json!(it.spec_with(headers).former_jobs(it.former_jobs()));
+            if let Value::Object(fields) = &mut entry {
+                fields.insert("queue".to_owned(), json!(it.message.queue));
+                fields.insert("name".to_owned(), json!(name));
             }
+            schedules.push(entry);
         }
-        Ok(found)
-    }
-
-    /// Returns the application's schedules that the list lacks, by name. Fails on a conflict.
-    fn obsolete(&self, existing: Vec<Existing>) -> Result<Vec<Existing>, JobError> {
-        let mut found = Vec::new();
-        for old in existing {
-            let is_own = old.application.as_deref() == Some(self.application);
-            let listed = self.schedules.get(&old.name);
-            match listed.filter(|it| it.message.queue == old.queue) {
-                None if is_own => found.push(old),
-                Some(new) if !is_own => old.require_adoptable(new)?,
-                None | Some(_) => {}
-            }
-        }
-        found.sort_by(|a, b| a.name.cmp(&b.name));
-        Ok(found)
-    }
-}
-
-impl Existing {
-    fn new(queue: &str, schedule: Schedule) -> Self {
-        let message = schedule.spec.message;
-        let header = |name: &str| Some(message.headers.get(name)?.as_str()?.to_owned());
-        Self {
-            name: schedule.name,
-            queue: queue.to_owned(),
-            application: header(APPLICATION_HEADER),
-            job: header(NAME_HEADER),
-            tenant: message.fairness_key,
-        }
-    }
-
-    fn in_fake(name: &str, job: &JobMessage) -> Self {
-        Self {
-            name: name.to_owned(),
-            queue: job.queue.clone(),
-            application: job.headers.get(APPLICATION_HEADER).cloned(),
-            job: job.headers.get(NAME_HEADER).cloned(),
-            tenant: job.fairness_key.clone(),
-        }
-    }
-
-    fn require_adoptable(&self, new: &JobSchedule) -> Result<(), JobError> {
-        let job = self.job.as_deref();
-        let conflict = if let Some(application) = &self.application {
-            format!("belongs to the application {application:?}")
-        } else if let Some(conflict) = new.conflict(job, &self.tenant) {
-            conflict
-        } else {
-            return Ok(());
+        let schedules = &schedules;
+        let put = |host: Management| async move {
+            host.set_schedule_list(self.application, schedules, mode == Mode::DryRun)
+                .await
         };
-        Err(JobError::Invalid(format!(
-            "the schedule {:?} of the queue {:?} {conflict}; use another name, or delete that \
-             schedule. No schedule was changed",
-            self.name, self.queue
-        )))
+        broker.hosts.change(put).await.map_err(explain)
     }
 }
 
-#[derive(Deserialize)]
-struct QueueList {
-    queues: Vec<NamedQueue>,
-}
-
-#[derive(Deserialize)]
-struct NamedQueue {
-    name: String,
-}
-
-/// Omits the names that no URL can contain.
-async fn queue_names(host: Management) -> Result<BTreeSet<String>, ManagementError> {
-    let queues: Vec<NamedQueue> = if let Some(vhost) = &host.vhost {
-        let path = format!("/api/queues/{vhost}?columns=name");
-        host.http.get(&path).await?
-    } else {
-        // Only this route knows the login's default virtual host.
-        let QueueList { queues } = host.http.get("/api/tanda/queues").await?;
-        queues
-    };
-    let names = queues.into_iter().map(|it| it.name);
-    Ok(names.filter(|it| it != "." && it != "..").collect())
+fn explain(mut error: JobError) -> JobError {
+    if let JobError::Management(ManagementError::Rejected { code, message, .. }) = &mut error {
+        match code.as_str() {
+            "schedule_taken" => return JobError::Invalid(message.clone()),
+            "not_found" | "method_not_allowed" => {
+                "the broker has no route for a list of schedules; upgrade the broker"
+                    .clone_into(message);
+            }
+            _ => {}
+        }
+    }
+    error
 }

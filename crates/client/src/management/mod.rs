@@ -360,13 +360,34 @@ impl Management {
             .http
             .call(Method::PUT, &path, Some(json!(spec)))
             .await?;
-        for warning in &schedule.warnings {
+        self.warn_of_pattern(name, &schedule.warnings);
+        Ok(schedule)
+    }
+
+    /// Returns the names of the deleted schedules.
+    pub(crate) async fn set_schedule_list(
+        &self,
+        application: &str,
+        schedules: &[Value],
+        is_dry_run: bool,
+    ) -> Result<Vec<String>, ManagementError> {
+        let application = segment("application", application)?;
+        let path = self.vhost_path(&format!("applications/{application}/schedules"));
+        let body = json!({ "schedules": schedules, "dry_run": is_dry_run });
+        let result: schedule::ListResult = self.http.call(Method::PUT, &path, Some(body)).await?;
+        for (name, warnings) in result.warnings.iter().filter(|_| !is_dry_run) {
+            self.warn_of_pattern(name, warnings);
+        }
+        Ok(result.deleted)
+    }
+
+    fn warn_of_pattern(&self, name: &str, warnings: &[String]) {
+        for warning in warnings {
             self.log.write(
                 "check the cron pattern",
                 format_args!("schedule {name}: {warning}"),
             );
         }
-        Ok(schedule)
     }
 
     /// Deletes a schedule, but no message that it has stored.

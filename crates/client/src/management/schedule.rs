@@ -1,5 +1,6 @@
 //! Schedules, which store a message in their queue at set times.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use data_encoding::BASE64;
@@ -191,6 +192,14 @@ pub struct Schedule {
     /// Why the pattern may have other times than were meant, such as a step beyond its field.
     #[serde(default)]
     pub warnings: Vec<String>,
+}
+
+/// The response to an application's list of schedules.
+#[derive(Deserialize)]
+pub(super) struct ListResult {
+    pub(super) deleted: Vec<String>,
+    /// By the schedule's name.
+    pub(super) warnings: BTreeMap<String, Vec<String>>,
 }
 
 /// An occurrence that a schedule has not stored.
