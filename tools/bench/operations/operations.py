@@ -3,7 +3,7 @@
 import json
 from collections.abc import Callable
 
-from suite.checks import LONG_MS, has, until
+from suite.checks import LONG_MS, Json, has, until
 from trial import Trial
 
 ARGS = {"text": "x"}
@@ -25,14 +25,21 @@ def add_backlog(trial: Trial, numbers: range) -> None:
 
 
 def set_schedules(trial: Trial, count: int | None = None, is_new: bool = True) -> None:
-    jobs = trial.jobs()
-    entry = {"name": "job", "args": ARGS, "every_ms": 6 * LONG_MS}
-    entries = [entry | {"schedule": str(it)} for it in range(count or trial.size)]
+    def put() -> Json:
+        if jobs:
+            entries = [{"schedule": it, "name": "job", "args": ARGS} | times for it in names]
+            return jobs.call("set_schedules", application=trial.queue, schedules=entries).ok()
+        entry = {"queue": trial.queue, "message": {"payload": "x"}} | times
+        body = {"schedules": [entry | {"name": it} for it in names]}
+        return dict(trial.http(f"tanda/applications/{trial.queue}/schedules", "PUT", body))
+
+    jobs = None if trial.interface == "http" else trial.jobs()
+    names, times = [str(it) for it in range(count or trial.size)], {"every_ms": LONG_MS}
     if not is_new:
-        jobs.call("set_schedules", application=trial.queue, schedules=entries).ok()
+        put()
     with trial.timed():
-        has(jobs.call("set_schedules", application=trial.queue, schedules=entries).ok(), deleted=[])
-    has(trial.api(f"tanda/queues/{trial.queue}"), schedules=len(entries))
+        has(put(), deleted=[])
+    has(trial.api(f"tanda/queues/{trial.queue}"), schedules=len(names))
 
 
 def show_queue(trial: Trial) -> None:
