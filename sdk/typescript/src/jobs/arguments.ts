@@ -2,7 +2,7 @@ import { noop } from "../core/async.js";
 import { permanent } from "../fila/failure.js";
 import { type Decoded, Decoder, roundingProblem } from "./decoding.js";
 import { Encoding } from "./encoding.js";
-import { argumentWithBigInt, parseExact } from "./integers.js";
+import { parseArguments, parseExact } from "./integers.js";
 import { type Container, isContainer } from "./path.js";
 import type { StandardSchema } from "./schema.js";
 
@@ -53,8 +53,7 @@ export class Arguments<Args> {
     let rounded: string | undefined;
     try {
       text = strictDecoder.decode(payload);
-      json = parseExact(text);
-      if (!this.#decoder && isContainer(json)) rounded = argumentWithBigInt(text, json);
+      ({ json, rounded } = parseArguments(text));
     } catch (error) {
       if (error instanceof RangeError) throw permanent(new RangeError(TOO_DEEP));
       // The parser's error quotes the payload, which must not reach a log.

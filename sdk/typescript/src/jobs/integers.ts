@@ -11,10 +11,11 @@ export function parseExact(text: string): unknown {
   return LONG_INTEGER.test(text) ? JSON.parse(text, revive) : JSON.parse(text);
 }
 
-/** Returns the first argument that has a `bigint`. */
-export function argumentWithBigInt(text: string, args: object): string | undefined {
-  if (!LONG_INTEGER.test(text)) return undefined;
-  return Object.entries(args).find(([, it]) => hasBigInt(it))?.[0];
+/** Like `parseExact`, and `rounded` is the first argument that has a `bigint`. */
+export function parseArguments(text: string): { json: unknown; rounded?: string } {
+  if (!LONG_INTEGER.test(text)) return { json: JSON.parse(text) };
+  const json = JSON.parse(text, revive);
+  return { json, rounded: Object.entries(json ?? {}).find(([, it]) => hasBigInt(it))?.[0] };
 }
 
 /** Returns the integer that the payload had, if `parseExact` has made it a number. */
