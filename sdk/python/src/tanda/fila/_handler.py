@@ -25,8 +25,12 @@ def check_handler(handler: object) -> None:
 
 
 def run_blocking[D](handler: Callable[[D], object], delivery: D) -> object:
-    if (result := handler(delivery)) is None:
-        return None
+    result = handler(delivery)
+    return None if result is None else resolve_blocking(result)
+
+
+def resolve_blocking(result: object) -> object:
+    """Like `resolve_async`."""
     while isinstance(result, concurrent.futures.Future | Future):
         result = result.result()
     if inspect.isawaitable(result):

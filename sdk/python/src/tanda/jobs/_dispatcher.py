@@ -4,16 +4,14 @@ import inspect
 import json
 import random
 from collections.abc import Awaitable, Iterable, Sequence
-from contextlib import nullcontext
 from dataclasses import replace
-from functools import partial
 from math import inf
 from typing import Any
 
 from .._log import Log
 from ..fila import AsyncDelivery, Delivery, PermanentError
 from ..fila._delivery import Envelope
-from ..fila._handler import resolve_async, run_async, run_blocking
+from ..fila._handler import resolve_async, resolve_blocking
 from ..fila._plan import Plan
 from ..fila._wire import Value
 from ._codec import UnknownField
@@ -26,8 +24,6 @@ from ._spec import Spec
 from ._tenant_runs import TenantRuns
 
 _UNKNOWN_DELAY = 8, 12
-_UNWRAPPED = nullcontext()
-"""It takes less CPU time than an empty stack of middleware."""
 _SUPPRESSED = object()
 """Stands for the result of a handler whose error a middleware has suppressed."""
 _OVERLAP = 1, "an earlier run of the unique job has not returned"
@@ -80,10 +76,11 @@ class Dispatcher:
         key = self._unique_key(delivery)
         if not self._enter(job, key):
             return delivery.postpone(*_OVERLAP)
-        result: object = _SUPPRESSED
         try:
-            with nested(it.run(job) for it in self._middleware) if self._middleware else _UNWRAPPED:
-                result = run_blocking(partial(spec.handler, **job.args), job)
+            if self._middleware:
+                result = self._run_wrapped(spec, job)
+            elif (result := spec.handler(job, **job.args)) is not None:
+                result = resolve_blocking(result)
             if type(result) is Continuation:
                 if not (delivery.cancel_cause or delivery._inner._settled):
                     self._continuations.send(delivery, result)
@@ -108,16 +105,21 @@ class Dispatcher:
         if not self._enter(job, key):
             return delivery.postpone(*_OVERLAP)
         try:
-            result = await (self._run_wrapped if self._middleware else _start)(spec, job)
+            result = await (self._run_wrapped_async if self._middleware else _start)(spec, job)
             if result is not None or TRACK_HEADER in headers:
                 await self._finish_async(spec, delivery, await resolve_async(result))
         finally:
             self._leave(job, key)
         return None
 
-    async def _run_wrapped(self, spec: Spec, job: AsyncJob) -> object:
+    def _run_wrapped(self, spec: Spec, job: Job) -> object:
+        with nested(it.run(job) for it in self._middleware):
+            return resolve_blocking(spec.handler(job, **job.args))
+        return _SUPPRESSED
+
+    async def _run_wrapped_async(self, spec: Spec, job: AsyncJob) -> object:
         async with nested_async(it.run(job) for it in self._middleware):
-            return await run_async(partial(_start, spec), job)
+            return await resolve_async(await _start(spec, job))
         return _SUPPRESSED
 
     async def _finish_async(self, spec: Spec, delivery: AsyncDelivery, result: object) -> None:

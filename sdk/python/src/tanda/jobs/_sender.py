@@ -183,9 +183,11 @@ class AsyncSender(_BaseSender):
         queues, wait = self._queues, self._wait()
         # A refresh in the background may need this loop for its token.
         self._management._loop = asyncio.get_running_loop()
-        adapted = await self._adapt(message, wait)
+        client = None if self._adapting else self._live()
+        if not (client and (adapted := queues.adapt_cached(message))):
+            client, adapted = None, await self._adapt(message, wait)
         try:
-            return await self._send(adapted, wait)
+            return await self._send(adapted, wait, client)
         except ServerError as error:
             if not is_missing_queue(error):
                 raise
@@ -216,8 +218,6 @@ class AsyncSender(_BaseSender):
         """Connect too, and return in the order of the queue's calls, which no wait would keep."""
         key = asyncio.get_running_loop(), message.queue
         earlier, adapted = self._adapting.get(key), self._queues.adapt_cached(message)
-        if adapted and not earlier and self._live():
-            return adapted
         self._adapting[key] = done = asyncio.Event()
         try:
             adapted = adapted or await self._request(wait, self._queues.adapt, message)
@@ -234,8 +234,11 @@ class AsyncSender(_BaseSender):
         run = partial(self.in_thread, step, subject, wait)
         return await wait.repeat_async(run, "the creation of the queue, or a request for settings,")
 
-    async def _send(self, message: Message, wait: Wait) -> Receipt:
-        producer = (self._live() or await wait.repeat_async(self.client, _CONNECTING)).producer
+    async def _send(
+        self, message: Message, wait: Wait, client: AsyncClient | None = None
+    ) -> Receipt:
+        client = client or self._live() or await wait.repeat_async(self.client, _CONNECTING)
+        producer = client.producer
         if wait.limit is None:
             return await producer.send(message)
         return await producer._send_within(message, wait.remaining, wait.overdue(_SENDING))
