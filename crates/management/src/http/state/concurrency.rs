@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tanda_model::VhostId;
-use tanda_runtime::login::keyed_semaphore::KeyedSemaphore;
+use tanda_runtime::{client::BULK_REQUESTS_MAX, login::keyed_semaphore::KeyedSemaphore};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 use super::{task_kind::TaskKind, tasks};
@@ -119,8 +119,11 @@ impl Default for ScanLimiter {
     }
 }
 
+/// The schedule lists of one virtual host leave half of the bulk requests to others.
+pub(crate) const SCHEDULE_LIST_REQUESTS_MAX: usize = BULK_REQUESTS_MAX / 2;
+
 /// A quarter of the requests that the API can have in flight to the shard.
-pub(crate) const REQUESTS_MAX: usize = 16;
+const REQUESTS_MAX: usize = 16;
 
 #[derive(Debug)]
 pub(crate) struct VhostRequests(pub(crate) KeyedSemaphore<String>);

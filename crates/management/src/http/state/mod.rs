@@ -69,7 +69,7 @@ impl ApiState {
             report_feeds: ReportFeeds::new(&deps.client),
             deps,
             browsing: Browsing::default(),
-            schedule_list_requests: KeyedSemaphore::new(concurrency::REQUESTS_MAX),
+            schedule_list_requests: KeyedSemaphore::new(concurrency::SCHEDULE_LIST_REQUESTS_MAX),
             vhost_requests: VhostRequests::default(),
             sessions: Sessions::default(),
             path_locks: PathLocks::default(),

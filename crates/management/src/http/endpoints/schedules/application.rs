@@ -14,6 +14,7 @@ use tanda_model::{
     VhostInfo,
     manage::schedules::{ScheduleAction, ScheduleError, ScheduleReport},
 };
+use tanda_runtime::client::LocalClient;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Target, may_change, may_read};
@@ -27,7 +28,7 @@ use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{Answer, Json, Problem, bad, no_query};
 use crate::http::queries::vhosts;
 use crate::http::route_table::Routes;
-use crate::http::state::{Api, ApiState, concurrency::REQUESTS_MAX};
+use crate::http::state::{Api, ApiState, concurrency::SCHEDULE_LIST_REQUESTS_MAX};
 use crate::schedule_replacement::owner;
 
 const BODY_BYTES_MAX: usize = 16 << 20;
@@ -65,6 +66,7 @@ async fn set(
     let list = list.map_err(bad)?;
     let update = Update {
         state: &state,
+        client: state.client.bulk(),
         scope: Scope::new(auth.clone(), ACTION, &vhost, &list.application),
         auth,
         vhost: vhosts::find(&state, &vhost).await?,
@@ -82,6 +84,7 @@ async fn set(
 
 struct Update<'a> {
     state: &'a ApiState,
+    client: LocalClient,
     auth: AuthContext,
     scope: Scope,
     vhost: VhostInfo,
@@ -110,12 +113,14 @@ impl Update<'_> {
         }
         // An earlier list may have named any queue.
         let vhosts = std::slice::from_ref(&self.vhost);
-        let scheduled = scheduled_queues(&self.state.client, vhosts).await?;
+        let scheduled = scheduled_queues(&self.client, vhosts).await?;
         let mut queues: BTreeSet<Arc<str>> = scheduled.into_iter().map(|it| it.1).collect();
         queues.retain(|it| may_read(&self.scope, it).is_ok());
         queues.extend(listed.iter().copied().map(Arc::from));
         let comparisons = stream::iter(queues).map(|queue| self.compare(queue));
-        let mut comparisons = comparisons.buffer_unordered(REQUESTS_MAX).boxed();
+        let mut comparisons = comparisons
+            .buffer_unordered(SCHEDULE_LIST_REQUESTS_MAX)
+            .boxed();
         let (mut plan, mut missing) = (Plan::default(), None);
         while let Some((queue, part)) = comparisons.try_next().await? {
             if let Some(part) = part {
@@ -146,7 +151,7 @@ impl Update<'_> {
             }
             Ok::<_, Problem>(())
         };
-        let exists = visit_schedules(&self.state.client, self.vhost.id, &queue, visit).await?;
+        let exists = visit_schedules(&self.client, self.vhost.id, &queue, visit).await?;
         if !plan.obsolete.is_empty() {
             may_change(&self.scope, &queue).map_err(|text| self.scope.forbidden(text))?;
         }
@@ -176,11 +181,15 @@ impl Update<'_> {
         let mut changed = Vec::from_iter(&self.list.entries);
         changed.retain(|it| !plan.unchanged.contains(it.0));
         stream::iter(changed.into_iter().map(Ok))
-            .try_for_each_concurrent(REQUESTS_MAX, |(name, entry)| self.write(name, entry))
+            .try_for_each_concurrent(SCHEDULE_LIST_REQUESTS_MAX, |(name, entry)| {
+                self.write(name, entry)
+            })
             .boxed()
             .await?;
         stream::iter(plan.obsolete.iter().map(Ok))
-            .try_for_each_concurrent(REQUESTS_MAX, |(name, queue)| self.delete(name, queue))
+            .try_for_each_concurrent(SCHEDULE_LIST_REQUESTS_MAX, |(name, queue)| {
+                self.delete(name, queue)
+            })
             .boxed()
             .await
     }
@@ -188,7 +197,9 @@ impl Update<'_> {
     async fn write(&self, name: &str, entry: &ListEntry) -> Result<(), Problem> {
         let _permit = self.permit().await?;
         let target = self.target("SetSchedule", &entry.queue, name);
-        let stored = target.store(entry.schedule.clone()).await;
+        let stored = target
+            .store(self.client.clone(), entry.schedule.clone())
+            .await;
         stored
             .map(drop)
             .map_err(|it| it.about(&format!("the schedule {name:?}")))
@@ -199,7 +210,6 @@ impl Update<'_> {
         let target = self.target("DeleteSchedule", queue, name);
         let delete = async {
             match self
-                .state
                 .client
                 .ask(target.action(ScheduleAction::Delete))
                 .await?

@@ -17,6 +17,7 @@ use tanda_model::{
     },
     schedule::{MissCause, SCHEDULES_MAX, zone_data_version},
 };
+use tanda_runtime::client::LocalClient;
 use tanda_session::login::Permission;
 
 use crate::blocking;
@@ -140,7 +141,7 @@ async fn set(
     let _guard = condition
         .check(format!("the schedule {:?}", target.name), exists)
         .await?;
-    let (outcome, report) = target.store(new).await?;
+    let (outcome, report) = target.store(state.client.clone(), new).await?;
     let status = match outcome {
         SetOutcome::Created => StatusCode::CREATED,
         SetOutcome::Changed | SetOutcome::Unchanged => StatusCode::OK,
@@ -243,7 +244,11 @@ impl<'a> Target<'a> {
         }
     }
 
-    async fn store(&self, new: NewSchedule) -> Result<(SetOutcome, Box<ScheduleReport>), Problem> {
+    async fn store(
+        &self,
+        mut client: LocalClient,
+        new: NewSchedule,
+    ) -> Result<(SetOutcome, Box<ScheduleReport>), Problem> {
         let request = SetSchedule {
             vhost: self.vhost,
             queue: self.queue.clone(),
@@ -252,7 +257,6 @@ impl<'a> Target<'a> {
             starts_paused: new.starts_paused,
         };
         let set = async {
-            let mut client = self.state.client.clone();
             let outcome = new.replacement.set(&mut client, request).await?;
             outcome.map_err(|error| self.problem(error))
         };
