@@ -28,6 +28,16 @@ fn next_occurrence(node: &Broker, time: u64) -> u64 {
     })
 }
 
+/// An application's list must not leave behind the schedule of a queue that it cannot reach.
+fn assert_found_unless_unavailable(node: &Broker) {
+    let request = "PUT /api/tanda/applications/shop/schedules";
+    let body = r#"{"schedules":[],"dry_run":true}"#;
+    if let Ok(response) = http::try_send(node.address("http"), request, "", body) {
+        let is_found = response.text.contains(r#""deleted":["tick"]"#);
+        assert!(is_found || response.status == 503, "{}", response.text);
+    }
+}
+
 fn assert_stored_once(node: &Broker, seen: &[u64]) {
     let path = format!("{QUEUE}/messages?limit=1000");
     let page = wait_for("the messages", || try_read(node, &path));
@@ -49,7 +59,7 @@ fn an_occurrence_is_stored_once_and_demand_is_never_zero() {
     for line in [
         "queue create q",
         "send q job",
-        "schedule set q tick --every 1s",
+        "schedule set q tick --every 1s --header tanda-application=shop",
     ] {
         cluster.retry(0, line);
     }
@@ -58,6 +68,7 @@ fn an_occurrence_is_stored_once_and_demand_is_never_zero() {
         let leader = cluster.leader_of("q");
         let other = (leader + 1) % 3;
         cluster.kill(leader);
+        assert_found_unless_unavailable(cluster.node(other));
         // An export fails, or is complete.
         if let Some(export) = try_read(cluster.node(other), "/api/definitions") {
             assert_eq!(export["tanda_schedules"][0]["name"], "tick");
@@ -70,6 +81,7 @@ fn an_occurrence_is_stored_once_and_demand_is_never_zero() {
                 let mover =
                     scope.spawn(|| cluster.retry(other, &format!("cluster move q {target}")));
                 while !mover.is_finished() {
+                    assert_found_unless_unavailable(cluster.node(other));
                     next_occurrence(cluster.node(other), 0);
                 }
             });
