@@ -6,4 +6,5 @@ pub(crate) mod peers;
 pub(crate) mod relay;
 #[cfg(test)]
 mod released_packets;
+mod skew;
 pub(crate) mod timings;

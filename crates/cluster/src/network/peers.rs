@@ -8,6 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tanda_model::{Millis, NodeId, NodeInfo, NodeRole};
 
+use super::skew::ClockSkew;
 use crate::groups::LedGroup;
 use crate::leases::routes::RouteRevision;
 use crate::membership::configuration::{ClusterConfiguration, NODES_MAX};
@@ -81,7 +82,7 @@ pub(crate) struct Peer {
     address: Arc<str>,
     pub(crate) heard_at: Option<Millis>,
     pub(crate) status: Option<Status>,
-    pub(crate) clock_skew_ms: i64,
+    pub(crate) clock_skew: ClockSkew,
     /// How far the engine's time in the last status was ahead of this node's clock.
     pub(crate) engine_offset_ms: Option<i64>,
     /// When the node last asked this one for a lease.
@@ -142,11 +143,7 @@ impl Peers {
         if *peer.address != *status.info.address {
             peer.address = status.info.address.as_str().into();
         }
-        peer.clock_skew_ms = status
-            .clock
-            .0
-            .checked_signed_diff(now.0)
-            .unwrap_or(i64::MAX);
+        peer.clock_skew.on_status(now, status.clock);
         let engine_time = status.engine_clock.map_or(status.clock, |it| it.1);
         peer.engine_offset_ms = engine_time.0.checked_signed_diff(now.0);
         (peer.heard_at, peer.status) = (Some(now), Some(status));

@@ -139,7 +139,7 @@ pub(crate) fn describe<D: Disk>(
                 .get(*id)
                 .filter(|peer| peer.status.is_some())
                 .map_or(0, |peer| {
-                    peer.clock_skew_ms.saturating_sub(config.wall_offset.0)
+                    peer.clock_skew.ms().saturating_sub(config.wall_offset.0)
                 }),
         }
     });
