@@ -318,9 +318,10 @@ def test_a_removal_changes_only_the_queues_that_know_the_tenant(own: Clients) ->
     own.fail("failed")
     own.broker.tanda("tenant", "remove", "acme", "--yes")
     log = own.broker.directory / "log"
-    until(lambda: "ResumeQueue" in log.read_text(), "the log has the last change")
+    kinds = ("ForgetTenant", "ResumeQueue")
+    until(lambda: all(it in log.read_text() for it in kinds), "the log has both changes")
     changes = re.findall(r"(ForgetTenant|ResumeQueue).*?(\w+), fairness key", log.read_text())
-    assert changes == [("ForgetTenant", "done"), ("ResumeQueue", "failed")]
+    assert sorted(changes) == [("ForgetTenant", "done"), ("ResumeQueue", "failed")]
     queues = own.broker.api("GET", "tenants/acme?all=true&history=true")["queues"]
     assert not any(it["history"]["has_records"] for it in queues)
     # The earlier failure no longer counts towards a cooldown.

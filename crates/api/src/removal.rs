@@ -63,7 +63,7 @@ pub struct Removal {
     /// For a dry run, the end of the queue at its start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tail: Option<String>,
-    /// The messages compared with the filter so far.
+    /// The messages compared with the filter so far. With a tenant, only its own are compared.
     pub examined: u64,
     pub matched: u64,
     pub removed: u64,

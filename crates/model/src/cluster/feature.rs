@@ -51,6 +51,8 @@ features! {
     Reports since 7,
     /// The request `BoundedPurge`.
     BoundedPurges since 7,
+    /// The request `SelectLanes`.
+    LaneSelections since 7,
     /// The request `ShowThrottleVariant`.
     ThrottleVariants since 7,
 }

@@ -387,6 +387,7 @@ impl AdminRequest {
                 Work(manage::work::Request::ShowJobs(it)) => (it.vhost, &it.name),
                 Work(manage::work::Request::ShowTimes(it)) => (it.vhost, &it.name),
                 Work(manage::work::Request::ShowShares(it)) => (it.vhost, &it.name),
+                Work(manage::work::Request::SelectLanes(it)) => (it.vhost, &it.name),
                 Work(manage::work::Request::ShowStarvation(it)) => (it.vhost, &it.name),
                 Work(manage::work::Request::ShowFailures(it)) => (it.vhost, &it.name),
                 Import(manage::import::Request::ImportMessages(it)) => (it.batch.vhost, &it.name),

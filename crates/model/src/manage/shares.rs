@@ -2,7 +2,19 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::cost::CostReport;
+use crate::{QueueStats, cost::CostReport};
+
+/// The most lanes that [`super::work::SelectLanes`] selects by their size.
+pub const SELECTED_LANES_MAX: u32 = 1_000;
+
+/// The reply to [`super::work::SelectLanes`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LaneSelection {
+    /// Lists only the selected lanes.
+    pub stats: QueueStats,
+    /// Has the selected lanes, and a sample that is scaled to the demand of all others.
+    pub shares: ShareReport,
+}
 
 /// The reply to [`super::work::ShowShares`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

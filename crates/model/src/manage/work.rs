@@ -204,6 +204,17 @@ family! { Work:
         /// The fairness keys.
         keys: Vec<String>,
     } -> Slice<Vec<QueueRows<String>>>;
+    /// Like [`ShowShares`] and a queue's statistics, for some of its fairness keys.
+    SelectLanes {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The queue's name.
+        name: String,
+        /// Selects the keys of this many lanes with the most waiting messages.
+        largest: u32,
+        /// Selects these keys too.
+        keys: Vec<String>,
+    } -> Result<Box<super::shares::LaneSelection>, QueueNotFound>;
 }
 
 /// Selects the queues that match every field.
@@ -340,6 +351,9 @@ impl Reply {
                 let lanes = it.iter().flat_map(|it| &it.lanes);
                 lanes.map(|it| size_of_val(it) + it.key.len()).sum()
             }
+            Self::SelectLanes(it) => it
+                .as_ref()
+                .map_or(0, |it| it.shares.lanes.len() * KEY_BYTES),
             Self::SampleJobBatches(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleFailedJobBatches(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleThrottleFaults(slice) => slice.part.len() * KEY_BYTES,

@@ -46,11 +46,16 @@ pub(super) async fn run(args: ShowArgs, mut target: Target) -> Result<(), Failur
     let declaration = Declaration::read(&api, &details.vhost, &name).await?;
     let settings = Effective::read(&api, &path).await?;
     let controls = api.read(&format!("{path}/controls")).await?;
-    let stats_path = format!("{}/stats", queue_path(Some(&details.vhost), &name));
+    let mut stats_path = format!("{}/stats", queue_path(Some(&details.vhost), &name));
+    if !target.json {
+        // Half of these are the tenants with the most waiting jobs.
+        stats_path = format!("{stats_path}?top={}", 2 * KEYS_SHOWN);
+    }
     let stats: Stats = decode(&api.read(&stats_path).await?)?;
     let times = times::read(&api, &format!("{path}/times")).await?;
     let throttles = summaries(&stats.throttles);
     let mut keys = stats.fairness_keys;
+    keys.retain(|it| it.pending > 0);
     keys.sort_by(|a, b| b.pending.cmp(&a.pending).then_with(|| a.key.cmp(&b.key)));
     let mut out = Output::new();
     if target.json {
@@ -91,7 +96,7 @@ pub(super) async fn run(args: ShowArgs, mut target: Target) -> Result<(), Failur
     print_keys(
         &mut out,
         &keys_table(&keys, stats.fairness.as_ref()),
-        keys.len(),
+        usize::try_from(stats.counts.active_fairness_keys).unwrap_or(usize::MAX),
     )?;
     if args.show_scripts {
         for (hook, script) in hooks(&details.config) {

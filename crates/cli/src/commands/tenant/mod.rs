@@ -3,6 +3,7 @@
 mod client;
 mod list;
 mod pause;
+mod queue_removal;
 mod removal_report;
 mod remove;
 mod show;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use tanda_api::{tenant::TenantQueue, throttle::ThrottleOverride};
+use tanda_api::throttle::ThrottleOverride;
 use tanda_text::grouped;
 
 use super::client::QueueErrors;
@@ -22,7 +22,7 @@ pub(super) struct Report {
     pub(super) errors: QueueErrors,
 }
 
-#[derive(Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Removed {
     pub(super) schedules: u64,
     /// Those that the removal cancels.
@@ -35,10 +35,6 @@ pub(super) struct Removed {
 }
 
 impl Report {
-    pub(super) fn of(&mut self, queue: &TenantQueue) -> &mut Removed {
-        self.queues.entry(queue.name.clone()).or_default()
-    }
-
     pub(super) fn print(&self, out: &mut Output) -> Result<(), Failure> {
         let verb = if self.dry_run {
             "would remove"

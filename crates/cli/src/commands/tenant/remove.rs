@@ -1,38 +1,35 @@
 //! `tanda tenant remove`.
 
 use clap::Args;
-
+use futures_util::{StreamExt, stream};
 use serde_json::json;
-use tanda_api::{
-    job_batch::{JobBatch, JobBatchChange},
-    message::Filter,
-    removal::{Removal, StartRemoval},
-    schedule::SchedulePage,
-    tenant::{ForgottenHistory, Tenant, TenantQueue},
-};
+use tanda_api::tenant::{Tenant, TenantQueue};
 use tanda_text::grouped;
 
 use super::{
     KeyArg,
     client::TenantClient,
+    queue_removal::{QueueRemoval, control_count},
     removal_report::{Removed, Report},
 };
 use crate::{
-    connect::{Target, decode, queue_path, segment},
+    connect::Target,
     failure::Failure,
     input::ConfirmArgs,
     output::json_or_text,
-    resources::{job_batches::JobBatches, tasks::Tasks, throttles::limits_path},
+    resources::throttles::limits_path,
     text::{counted, note},
 };
 
 /// A job can fail into a queue that a pass has already visited.
 const PASSES_MAX: usize = 3;
+/// Their changes share syncs. A node runs up to 32 removals for one tenant.
+const QUEUES_AT_ONCE: usize = 16;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Stop the tenant's publishers first. Running jobs are cancelled, and nothing is dead-lettered. After
-Ctrl-C, the broker finishes the current queue. The command is safe to repeat.")]
+Ctrl-C, the broker finishes the current queues. The command is safe to repeat.")]
 pub(crate) struct RemoveArgs {
     /// Show what would be removed, and remove nothing
     #[arg(long)]
@@ -136,29 +133,20 @@ impl Remover<'_> {
         self.report
             .throttle_limits
             .clone_from(&tenant.throttle_limits);
-        for queue in &tenant.queues {
-            if !self.report.errors.contains(&queue.name) {
-                let removed = self.report.of(queue);
-                removed.schedules = queue.schedules;
-                removed.batches = queue.batches;
-                removed.messages = queue.messages();
-                removed.controls = control_count(queue);
-                let result = self.forget_history(queue).await;
-                self.report.errors.record(&queue.name, result);
-            }
-        }
+        self.in_each(tenant, |_| true, async |it| it.count().await)
+            .await;
     }
 
     /// The order matters: a schedule stores new messages, a removal adds to the history, and a
     /// pause must last as long as a message remains.
     async fn remove(&mut self, first: &Tenant) -> Result<(), Failure> {
         self.check_access(first);
-        for queue in first.queues.iter().filter(|it| it.schedules > 0) {
-            if !self.report.errors.contains(&queue.name) {
-                let result = self.delete_schedules(queue).await;
-                self.report.errors.record(&queue.name, result);
-            }
-        }
+        self.in_each(
+            first,
+            |it| it.schedules > 0,
+            async |it| it.delete_schedules().await,
+        )
+        .await;
         self.remove_all_messages().await?;
         let mut last = self.client.with_history().await?;
         // That pause hides those of single queues, and refuses their end.
@@ -181,15 +169,16 @@ impl Remover<'_> {
                 let error = "the tenant still has a batch in progress; stop its publishers, and \
                              see `tanda batch list`";
                 self.report.errors.add(&queue.name, error);
-            } else if !self.report.errors.contains(&queue.name) {
-                let result = match last.pause {
-                    Some(_) => Ok(()),
-                    None => self.clear_controls(queue).await,
-                };
-                let result = result.and(self.forget_history(queue).await);
-                self.report.errors.record(&queue.name, result);
             }
         }
+        let forget = async |it: &mut QueueRemoval<'_>| {
+            let result = match last.pause {
+                Some(_) => Ok(()),
+                None => it.clear_controls().await,
+            };
+            result.and(it.forget_history(false).await)
+        };
+        self.in_each(&last, |_| true, forget).await;
         self.clear_overrides(&last).await
     }
 
@@ -226,37 +215,17 @@ impl Remover<'_> {
         }
     }
 
-    async fn delete_schedules(&mut self, queue: &TenantQueue) -> Result<(), Failure> {
-        let api = &self.client.api;
-        let all = format!("{}/schedules", self.path_of(queue));
-        let first = format!("{all}?fairness_key={}", segment(&self.client.key));
-        let mut next = Some(first.clone());
-        while let Some(path) = next {
-            let page: SchedulePage = decode(&api.read(&path).await?)?;
-            for it in page.schedules {
-                match api.delete(&format!("{all}/{}", segment(&it.name))).await {
-                    Ok(_) => self.report.of(queue).schedules += 1,
-                    Err(Failure::NotFound(_)) => {}
-                    Err(error) => return Err(error),
-                }
-            }
-            next = (page.next_cursor).map(|it| format!("{first}&cursor={}", segment(&it)));
-        }
-        Ok(())
-    }
-
     async fn remove_all_messages(&mut self) -> Result<(), Failure> {
         for _ in 0..PASSES_MAX {
             let tenant = self.cancel_all_batches().await?;
-            let open = self.queues_with(&tenant, TenantQueue::messages);
-            if open.is_empty() {
+            let errors = &self.report.errors;
+            if (tenant.queues.iter()).all(|it| it.messages() == 0 || errors.contains(&it.name)) {
                 break;
             }
             // Removing the last job of a closed batch would store its final job.
-            for queue in open.into_iter().filter(|it| it.batches == 0) {
-                let result = self.remove_messages(queue).await;
-                self.report.errors.record(&queue.name, result);
-            }
+            let is_wanted = |it: &TenantQueue| it.messages() > 0 && it.batches == 0;
+            self.in_each(&tenant, is_wanted, async |it| it.remove_messages().await)
+                .await;
         }
         Ok(())
     }
@@ -265,129 +234,39 @@ impl Remover<'_> {
     async fn cancel_all_batches(&mut self) -> Result<Tenant, Failure> {
         for _ in 0..PASSES_MAX {
             let tenant = self.client.in_all_queues().await?;
-            let open = self.queues_with(&tenant, |it| it.batches);
-            if open.is_empty() {
+            let cancel = async |it: &mut QueueRemoval<'_>| it.cancel_batches().await;
+            if self.in_each(&tenant, |it| it.batches > 0, cancel).await == 0 {
                 return Ok(tenant);
-            }
-            for queue in open {
-                let result = self.cancel_batches(queue).await;
-                self.report.errors.record(&queue.name, result);
             }
         }
         self.client.in_all_queues().await
     }
 
-    /// Leaves out the queues that have failed.
-    fn queues_with<'t>(
-        &self,
-        tenant: &'t Tenant,
-        count: fn(&TenantQueue) -> u64,
-    ) -> Vec<&'t TenantQueue> {
-        let is_open = |it: &&TenantQueue| count(it) > 0 && !self.report.errors.contains(&it.name);
-        tenant.queues.iter().filter(is_open).collect()
-    }
-
-    async fn cancel_batches(&mut self, queue: &TenantQueue) -> Result<(), Failure> {
-        let batches = JobBatches {
-            api: &self.client.api,
-            queue_path: self.path_of(queue),
-            fairness_key: Some(&self.client.key),
-        };
-        let mut all = Vec::new();
-        batches.list(None, |it, _| all.push(it)).await?;
-        // Otherwise a newer batch of the same name hides a waiting final job.
-        if all.iter().any(JobBatch::is_cancellable) {
-            all.retain(JobBatch::is_cancellable);
+    /// Runs a step in the wanted queues that have not failed, and returns their number.
+    async fn in_each(
+        &mut self,
+        tenant: &Tenant,
+        is_wanted: fn(&TenantQueue) -> bool,
+        step: impl AsyncFn(&mut QueueRemoval<'_>) -> Result<(), Failure>,
+    ) -> usize {
+        let Self { client, report } = self;
+        let queues = tenant.queues.iter();
+        let queues = queues.filter(|it| is_wanted(it) && !report.errors.contains(&it.name));
+        let removals = Vec::from_iter(queues.map(|queue| QueueRemoval {
+            client,
+            vhost: &tenant.vhost,
+            queue,
+            removed: report.queues.get(&queue.name).copied().unwrap_or_default(),
+            unattributed_keys: 0,
+        }));
+        let count = removals.len();
+        let steps = stream::iter(removals).map(async |mut it| (step(&mut it).await, it));
+        let mut steps = steps.buffer_unordered(QUEUES_AT_ONCE);
+        while let Some((result, it)) = steps.next().await {
+            report.queues.insert(it.queue.name.clone(), it.removed);
+            report.unattributed_keys += it.unattributed_keys;
+            report.errors.record(&it.queue.name, result);
         }
-        for before in all {
-            match batches.cancel(&before.name).await {
-                Ok(Some(JobBatchChange {
-                    batch,
-                    changed: true,
-                })) => {
-                    let removed = self.report.of(queue);
-                    // One cancellation can end several batches of its name.
-                    removed.batches = removed.batches.max(queue.batches);
-                    removed.messages += batch.removed.saturating_sub(before.removed);
-                }
-                Ok(_) | Err(Failure::NotFound(_)) => {}
-                Err(Failure::Refused(text)) => self.report.errors.add(&queue.name, text),
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
+        count
     }
-
-    /// The messages' deduplication keys go with the history.
-    async fn remove_messages(&mut self, queue: &TenantQueue) -> Result<(), Failure> {
-        let removals = Tasks::new(self.client.api.clone(), &self.path_of(queue), "removal");
-        let start = StartRemoval {
-            filter: Filter {
-                fairness_key: Some(self.client.key.clone()),
-                ..Filter::default()
-            },
-            force: true,
-            ..StartRemoval::default()
-        };
-        // A signal handler would outlast the job, and keep Ctrl-C from ending the command.
-        let response = removals.run_until(&start, std::future::pending()).await?;
-        self.report.of(queue).messages += decode::<Removal>(&response)?.removed;
-        removals.check(decode(&response)?)
-    }
-
-    async fn clear_controls(&mut self, queue: &TenantQueue) -> Result<(), Failure> {
-        let Some(controls) = &queue.controls else {
-            return Ok(());
-        };
-        let name = (&*self.report.vhost, &*queue.name);
-        let key = &self.client.key;
-        if controls.has_override() {
-            let body = json!({"fairness_key": key, "limit": null, "weight": null});
-            self.client.control(name, "limit", &body).await?;
-        }
-        // A resume also forgets the last error of a key that has not cooled down yet.
-        let may_have_error = queue.history.is_none_or(|it| it.counts_failures);
-        if queue.may_configure && (controls.is_stopped() || may_have_error) {
-            let body = json!({"fairness_key": key});
-            self.client.control(name, "resume", &body).await?;
-        }
-        self.report.of(queue).controls = control_count(queue);
-        Ok(())
-    }
-
-    /// A queue holds the history and the keys of its automatic dead-letter queue.
-    async fn forget_history(&mut self, queue: &TenantQueue) -> Result<(), Failure> {
-        let has_none = queue.history.is_some_and(|it| !it.has_records);
-        if has_none || queue.automatic_dead_letter_queue || !queue.may_read {
-            return Ok(());
-        }
-        let path = format!(
-            "{}/tenants/{}/history?dry_run={}",
-            self.path_of(queue),
-            segment(&self.client.key),
-            self.report.dry_run
-        );
-        let forgotten: ForgottenHistory = decode(&self.client.api.delete(&path).await?)?;
-        self.report.unattributed_keys += forgotten.unattributed_keys;
-        let removed = self.report.of(queue);
-        removed.keys = forgotten.keys;
-        removed.histories = forgotten.histories;
-        Ok(())
-    }
-
-    fn path_of(&self, queue: &TenantQueue) -> String {
-        queue_path(Some(&self.report.vhost), &queue.name)
-    }
-}
-
-fn control_count(queue: &TenantQueue) -> u64 {
-    queue.controls.as_ref().map_or(0, |it| {
-        let all = [
-            it.pause.is_some(),
-            it.cooldown.is_some(),
-            it.limit.is_some(),
-            it.weight.is_some(),
-        ];
-        all.into_iter().map(u64::from).sum()
-    })
 }

@@ -59,7 +59,11 @@ impl Inspector<'_> {
             dead_letter_problem: queue.pending_dead_letters.waiting.problem(),
             oversized,
             first_oversized: first_oversized.map(|slot| queue.entries.at(slot).id),
-            throttles: self.queue_throttles(index),
+            throttles: super::throttles::queue_throttles(
+                self.throttles,
+                index,
+                self.queues.at(index),
+            ),
             details: Box::new(self.details(cx, index, message.as_ref())),
             message,
         }

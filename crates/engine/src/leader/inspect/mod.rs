@@ -18,6 +18,7 @@ mod invariants;
 pub(crate) mod job_batches;
 mod jobs;
 pub(crate) mod key_lookup;
+mod lane_selection;
 pub(crate) mod listing;
 pub(crate) mod metrics;
 pub(crate) mod move_size;

@@ -3,9 +3,14 @@
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::settings::{Reply, Request, SettingsReport, ShowSettings};
 use tanda_model::settings::{QueueType, Setting};
-use tanda_model::{AdminReply, KeyStats, QueueDetails, QueueNotFound, QueueStats, VhostId};
+use tanda_model::{
+    AdminReply, EngineConfig, KeyStats, QueueDetails, QueueNotFound, QueueStats, VhostId,
+};
 
 use super::Inspector;
+use super::throttles::queue_throttles;
+use crate::leader::queue::Queue;
+use crate::throttle::registry::Throttles;
 
 /// Lanes visited per slice; takes well under a millisecond.
 const SLICE_LANES: u32 = 4096;
@@ -26,35 +31,20 @@ impl Inspector<'_> {
     ) -> Option<AdminReply> {
         let queue = self.queues.at(index);
         let (lanes, next) = queue.lanes.some(walk.next, SLICE_LANES);
-        let lanes = lanes.filter(|(_, lane)| lane.pending() > 0);
-        let mut lanes: Vec<_> = lanes
-            .map(|(number, lane)| (queue.keys.at(number), lane))
-            .collect();
-        // Highest priority first within a key.
-        lanes.sort_by(|(a, _), (b, _)| a.name.cmp(&b.name).then(b.priority.cmp(&a.priority)));
         if walk.next == 0 {
             // Reserve up front, since growing would copy everything in one step.
             walk.keys
                 .reserve(usize::try_from(queue.lanes.active()).unwrap_or(0));
         }
         walk.keys
-            .extend(lanes.into_iter().map(|(key, lane)| KeyStats {
-                key: key.name.to_string(),
-                pending: u64::from(lane.pending()),
-                deficit: lane.deficit(),
-                weight: queue.control(Some(&key.name)).weight.unwrap_or(key.weight),
-            }));
+            .extend(key_stats(queue, lanes.map(|(number, _)| number)));
         if let Some(next) = next {
             walk.next = next;
             return None;
         }
-        Some(AdminReply::Stats(Ok(QueueStats {
-            counts: queue.counts(),
-            keys: core::mem::take(&mut walk.keys),
-            quantum: self.config.quantum,
-            group: self.config.group,
-            throttles: self.queue_throttles(index),
-        })))
+        let keys = core::mem::take(&mut walk.keys);
+        let stats = queue_stats(self.config, self.throttles, index, queue, keys);
+        Some(AdminReply::Stats(Ok(stats)))
     }
 
     pub(crate) fn inspect(
@@ -115,5 +105,36 @@ impl Inspector<'_> {
             policy: queue.applied_policy(),
             effective: effective.collect(),
         }))
+    }
+}
+
+/// Leaves out the lanes without pending messages.
+pub(super) fn key_stats(queue: &Queue, lanes: impl Iterator<Item = u32>) -> Vec<KeyStats> {
+    let lanes = lanes.map(|number| (queue.keys.at(number), queue.lanes.at(number)));
+    let mut lanes = Vec::from_iter(lanes.filter(|(_, lane)| lane.pending() > 0));
+    // Highest priority first within a key.
+    lanes.sort_by(|(a, _), (b, _)| a.name.cmp(&b.name).then(b.priority.cmp(&a.priority)));
+    let stats = lanes.into_iter().map(|(key, lane)| KeyStats {
+        key: key.name.to_string(),
+        pending: u64::from(lane.pending()),
+        deficit: lane.deficit(),
+        weight: queue.control(Some(&key.name)).weight.unwrap_or(key.weight),
+    });
+    stats.collect()
+}
+
+pub(super) fn queue_stats(
+    config: &EngineConfig,
+    throttles: &Throttles,
+    index: QueueIndex,
+    queue: &Queue,
+    keys: Vec<KeyStats>,
+) -> QueueStats {
+    QueueStats {
+        counts: queue.counts(),
+        keys,
+        quantum: config.quantum,
+        group: config.group,
+        throttles: queue_throttles(throttles, index, queue),
     }
 }

@@ -11,7 +11,7 @@ use crate::leader::inspect::activity::jobs::{Jobs, due_since};
 use crate::leader::queue::Queue;
 
 /// The lanes whose sizes are compared, and the largest of them, which get a row.
-const COMPARED_LANES_MAX: u32 = 262_144;
+pub(super) const COMPARED_LANES_MAX: u32 = 262_144;
 const LANES_MAX: usize = 8192;
 /// The cost of a comparison, in the units of a slice's budget.
 const LANES_PER_UNIT: usize = 16;

@@ -12,6 +12,7 @@ use tanda_model::{
 
 use super::Inspector;
 use super::throttle_backlog::ThrottleBacklog;
+use crate::leader::queue::Queue;
 use crate::leader::queue::throttled::BucketRef;
 use crate::throttle::availability::Availability;
 use crate::throttle::buckets::{Bucket, BucketKey};
@@ -271,28 +272,32 @@ impl Inspector<'_> {
         page
     }
 
-    /// Throttles that apply to a queue, by name.
-    pub(crate) fn queue_throttles(&self, index: QueueIndex) -> Vec<ThrottleSummary> {
-        let applying = self.queues.at(index).throttled.applying();
-        let mut summaries: Vec<_> = applying
-            .filter_map(|(at, _)| {
-                let it = self.throttles.at(at)?;
-                let subscribers = it.queues.get(&index).copied();
-                Some(ThrottleSummary {
-                    name: it.declared_name().to_owned(),
-                    ..it.summary(subscribers.unwrap_or(0))
-                })
-            })
-            .collect();
-        summaries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-        summaries
-    }
-
     pub(crate) fn overridden_buckets(&self, now: Millis, request: &ReadOverriddenBuckets) -> Reply {
         let usage = (request.buckets.iter())
             .map(|texts| overridden_usage(self.throttles, now, &request.throttle, texts));
         Reply::ReadOverriddenBuckets(usage.map(Option::unwrap_or_default).collect())
     }
+}
+
+/// Throttles that apply to a queue, by name.
+pub(super) fn queue_throttles(
+    throttles: &Throttles,
+    index: QueueIndex,
+    queue: &Queue,
+) -> Vec<ThrottleSummary> {
+    let applying = queue.throttled.applying();
+    let mut summaries: Vec<_> = applying
+        .filter_map(|(at, _)| {
+            let it = throttles.at(at)?;
+            let subscribers = it.queues.get(&index).copied();
+            Some(ThrottleSummary {
+                name: it.declared_name().to_owned(),
+                ..it.summary(subscribers.unwrap_or(0))
+            })
+        })
+        .collect();
+    summaries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+    summaries
 }
 
 /// The amount in the window of each limit of a bucket; `None` unless the bucket has an override.

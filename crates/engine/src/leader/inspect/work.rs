@@ -160,6 +160,11 @@ impl<'a> WorkQueries<'a> {
                     Box::new(shares::report(self.core, queue, it.from, self.now))
                 }))
             }
+            Request::SelectLanes(it) => {
+                let index = self.core.find_in(it.vhost, &it.name).ok_or(QueueNotFound);
+                let select = |index| super::lane_selection::select(self.core, index, it, self.now);
+                Reply::SelectLanes(index.map(select).map(Box::new))
+            }
             Request::ShowJobs(it) => {
                 let index = self.core.find_in(it.vhost, &it.name).ok_or(QueueNotFound);
                 Reply::ShowJobs(index.map(|index| {

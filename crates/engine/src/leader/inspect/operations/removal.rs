@@ -89,10 +89,12 @@ impl Removing {
             core.note_operation_step(self.index, cx.now);
         }
         let QueueParts { queue, storage, .. } = core.queue_parts(self.index);
-        // The window holds every message, so that `examined` shows the progress.
-        let filled = self
-            .scan
-            .begin_slice(cx, queue, storage, &Filter::default());
+        // The window holds the messages in every state, so that `examined` shows the progress.
+        let of_key = Filter {
+            fairness_key: self.request.filter.fairness_key.clone(),
+            ..Filter::default()
+        };
+        let filled = self.scan.begin_slice(cx, queue, storage, &of_key);
         if filled == Ok(true) && !self.is_over {
             self.is_over = self.visit_some(cx, core);
             let keys = match self.mode {

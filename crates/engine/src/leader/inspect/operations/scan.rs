@@ -14,6 +14,7 @@ use crate::leader::paging::prefetch::MESSAGES_AHEAD;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::Queue;
 use crate::leader::queue::browse::found::{Found, PageReader, location_in};
+use crate::leader::queue::browse::places::KeyPlaces;
 use crate::leader::queue::browse::windows::Place;
 use crate::leader::queue::delayed::DueKey;
 use crate::state::queue::entries::Slot;
@@ -133,8 +134,14 @@ impl Scan {
     }
 
     fn fill_from_memory(&mut self, queue: &mut Queue, from: Slot, filter: &Filter) {
-        let slots = queue.entries.live_slots(from, SLICE_SLOTS);
-        let wanted = slots.filter_map(|slot| {
+        let places = places_of(queue, filter).filter(|_| from == 0);
+        let (slots, next) = if let Some(all) = places.and_then(|it| it.slots()) {
+            (all, Slot::MAX)
+        } else {
+            let slots = queue.entries.live_slots(from, SLICE_SLOTS);
+            (slots.collect(), from.saturating_add(SLICE_SLOTS))
+        };
+        let wanted = slots.into_iter().filter_map(|slot| {
             let entry = queue.entries.at(slot);
             let is_wanted = Matcher(filter).matches_metadata(queue, entry.lane, entry.location);
             is_wanted.then_some((entry.position, slot))
@@ -145,7 +152,6 @@ impl Scan {
                 window.offer(position, Place::Memory(slot));
             }
         }
-        let next = from.saturating_add(SLICE_SLOTS);
         self.stage = match (next < queue.entries.slots(), queue.paged()) {
             (true, _) => Stage::Memory(next),
             (false, 0) => Stage::Filled,
@@ -162,6 +168,7 @@ impl Scan {
         filter: &Filter,
     ) -> Result<Stage, BrowseError> {
         let (mut visits, mut reads) = (SLICE_SLOTS, PageReads::new(Waiter::operation(self.owner)));
+        let mixed = places_of(queue, filter).and_then(|it| it.mixed_pages());
         while reads.left > 0 {
             let before = cursor;
             let Some(page) = queue.state.next_page(&mut cursor, &mut visits, |_| true) else {
@@ -175,6 +182,7 @@ impl Scan {
                 PageKind::Lane => Matcher(filter).matches_metadata(queue, lane, location),
                 PageKind::Ready | PageKind::Delayed | PageKind::Behind => {
                     Matcher(filter).may_match(location)
+                        && mixed.as_ref().is_none_or(|it| it.contains(&page.id))
                 }
             };
             let window = queue.windows.of(self.owner);
@@ -283,4 +291,8 @@ impl Scan {
     pub(super) const fn is_last_slice(&self) -> bool {
         self.slices >= SLICES_MAX
     }
+}
+
+fn places_of<'a>(queue: &'a Queue, filter: &Filter) -> Option<KeyPlaces<'a>> {
+    KeyPlaces::of(queue, filter.fairness_key.as_deref()?)
 }

@@ -3,4 +3,5 @@
 pub(crate) mod found;
 pub(crate) mod missing;
 pub(crate) mod overhead;
+pub(crate) mod places;
 pub(crate) mod windows;

@@ -237,6 +237,14 @@ impl Lanes {
         }
     }
 
+    /// The mixed pages with ready messages of a lane, each with their number.
+    pub(crate) fn mixed_pages(&self, lane: u32) -> impl Iterator<Item = (u64, u32)> {
+        let lists = [false, true].map(|it| super::returned::list_number(lane, it));
+        lists
+            .into_iter()
+            .flat_map(|it| self.returned.bookmarks.pages(it))
+    }
+
     /// The position of a lane's first message in a mixed page.
     pub(crate) fn first_in_mixed_page(&self, lane: u32) -> Option<u64> {
         self.returned

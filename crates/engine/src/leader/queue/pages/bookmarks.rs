@@ -100,6 +100,12 @@ impl Bookmarks {
         (count, u64::MAX)
     }
 
+    /// The pages of a list, each with the number of the list's messages in it.
+    pub(in crate::leader::queue) fn pages(&self, list: u32) -> impl Iterator<Item = (u64, u32)> {
+        let bookmarks = self.0.range(ListPosition::all_of(list));
+        bookmarks.map(|(_, it)| (it.page, it.count))
+    }
+
     /// Recent pages that hold fewer than `count` messages of a list.
     pub(super) fn sparse_pages(&self, list: u32, count: u32) -> impl Iterator<Item = u64> {
         let newest = self

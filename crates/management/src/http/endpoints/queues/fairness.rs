@@ -32,6 +32,15 @@ pub(super) struct KeyActivity {
 }
 
 impl KeyActivity {
+    /// The keys that have counts. One can occur twice.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &String> {
+        let served = self.served.keys.iter().map(|(key, _)| key);
+        let waiting = self.jobs.longest_wait.iter().map(|it| &it.key);
+        served
+            .chain(self.jobs.keys.iter().map(|it| &it.key))
+            .chain(waiting)
+    }
+
     /// With `top`, keeps that many keys: those with the longest backlog, and then the failing and
     /// the busiest ones, even if they have no ready message.
     pub(super) fn add_to(&self, stats: &mut Stats, top: Option<usize>) {

@@ -15,6 +15,7 @@ mod recent;
 pub(crate) mod samples;
 pub(super) mod settings;
 mod shares;
+mod stats;
 mod times;
 
 use axum::{
@@ -25,29 +26,25 @@ use axum::{
 use tanda_api::event::{Event, EventKind};
 use tanda_api::{
     explain::Explanation,
-    queue::{Details, List, Purged, Stats},
+    queue::{Details, List, Purged},
     rabbit_queue::ListedQueue,
 };
-use tanda_model::{
-    MessageId, Permission, PurgeQueueError, QueueNotFound, admin::admin_call,
-    manage::monitor::ServedKeys,
-};
+use tanda_model::{MessageId, Permission, PurgeQueueError, QueueNotFound, admin::admin_call};
 use tanda_runtime::client::ClientError;
 use tanda_text::counted;
 
 use self::{
     explain::Viewer,
-    fairness::KeyActivity,
     queue_ref::QueueRef,
     samples::{SAMPLE_OPTIONS, SampleRequest},
+    stats::stats,
 };
 use crate::blocking;
 use crate::http::access::purge::Purge;
 use crate::http::auth::AuthContext;
-use crate::http::buffered_body::BufferedBody;
 use crate::http::peers::Missing;
 use crate::http::protocol::job_limit::{self, JobLimit};
-use crate::http::protocol::{Answer, Columns, Json, Problem, Query, bad, long_key, refused};
+use crate::http::protocol::{Answer, Columns, Json, Problem, Query, bad, refused};
 use crate::http::queries::{scan::QueueScan, work};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
@@ -177,45 +174,6 @@ async fn inspect(
         ledger: Some(json::ledger(&queue.ledger().await?)),
         ..json::details(&vhost, &details, alarms)
     }))
-}
-
-async fn stats(
-    state: Api,
-    auth: AuthContext,
-    Path((vhost, name)): Path<VhostAndQueue>,
-    RawQuery(query): RawQuery,
-    body: BufferedBody,
-) -> Answer<Stats> {
-    let query = Query::read(query.as_deref())?;
-    let top = query.number("top")?;
-    let key = long_key::resolve_filter(query.text("fairness_key"), &body)?;
-    let queue = QueueRef::watch(&state, &auth, &vhost, &name, "stats").await?;
-    let request = admin_call::QueueStats {
-        vhost: queue.vhost,
-        name: name.clone(),
-    };
-    let outcome = state.client.ask(request).await?;
-    let stats = outcome.map_err(|QueueNotFound| queue.not_found())?;
-    let request = ServedKeys {
-        queues: vec![queue.sample().await?.id],
-        top: usize::MAX,
-    };
-    let served = state.client.ask(request).await?.pop().unwrap_or_default();
-    let jobs = work::jobs(&state, queue.vhost, &name).await?;
-    let activity = KeyActivity { served, jobs };
-    let report = work::shares(&state, queue.vhost, &name).await?;
-    // A queue may have a million keys.
-    let stats = blocking::run(move || {
-        let mut stats = json::stats(&stats);
-        let shares = shares::Shares::new(*report, &activity);
-        match key {
-            Some(key) => activity.select(&mut stats, &key),
-            None => activity.add_to(&mut stats, top),
-        }
-        shares.add_to(&mut stats);
-        stats
-    });
-    Ok(Json(stats.await?))
 }
 
 async fn explain(
