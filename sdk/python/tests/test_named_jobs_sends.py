@@ -101,7 +101,7 @@ def test_the_fake_keeps_the_schedule_of_another_tenant_or_job() -> None:
         job.schedule("daily", "@daily")
         job.options(tenant="acme").schedule("daily", "@daily")
         for it, tenant in (job, "globex"), (job, ""), (other, "acme"):
-            with pytest.raises(tanda.ManagementError, match="for the tenant .acme.") as raised:
+            with pytest.raises(tanda.ManagementError, match=r"for the tenant .acme.") as raised:
                 it.options(tenant=tenant).schedule("daily", "@daily")
             assert raised.value.code == "schedule_taken"
     assert (fake.schedules["daily"].name, fake.schedules["daily"].tenant) == ("a", "acme")
