@@ -26,7 +26,7 @@ class Roster:
     """The running workers of a client. It has no lock, because a signal handler may stop one."""
 
     def __init__(self) -> None:
-        self._members: dict[Member, None] = {}
+        self._by_queue: dict[str, dict[Member, None]] = {}
         self._log = Log()
 
     def add(self, member: Member) -> None:
@@ -37,10 +37,10 @@ class Roster:
                 "can delay the other's; give the jobs of one of them another queue",
                 repr(member.dispatcher.queue),
             )
-        self._members[member] = None
+        self._members_of(member)[member] = None
 
     def remove(self, member: Member) -> None:
-        self._members.pop(member, None)
+        self._members_of(member).pop(member, None)
 
     def plan(self, receiver: Member, delivery: AsyncDelivery) -> Plan | None:
         """The planner of a member's Fila worker. The receiver postpones a job that none knows."""
@@ -56,8 +56,7 @@ class Roster:
         return replace(member.dispatcher.plans[name], worker=worker)
 
     def _neighbours(self, member: Member) -> list[Member]:
-        return [
-            it
-            for it in self._members.copy()
-            if (it.connection, it.dispatcher.queue) == (member.connection, member.dispatcher.queue)
-        ]
+        return [it for it in self._members_of(member).copy() if it.connection == member.connection]
+
+    def _members_of(self, member: Member) -> dict[Member, None]:
+        return self._by_queue.setdefault(member.dispatcher.queue, {})
