@@ -157,7 +157,10 @@ function Totals(props: {
         value={shareText(tenant.sharesTime ? tenant.receivedShare : props.workerShare)}
       />
       {tenant.sharesCost && <Stat label="Share of cost" value={shareText(tenant.receivedShare)} />}
-      <Stat label="Share of deliveries" value={tenant.isCounted ? format.percent(tenant.deliveryShare) : "–"} />
+      <Stat
+        label="Share of deliveries"
+        value={tenant.isCounted ? format.percent(tenant.deliveryShare) : "–"}
+      />
       <Stat label="Delivered" value={tenant.isCounted ? format.rate(tenant.deliveryRate) : "–"} />
       <Stat label="Failures" value={<MeanValue of={means.failureShare} unit={format.percent} />} />
       <Stat label="Waiting time" value={<MeanValue of={means.waitingTime} unit={meanDuration} />} />
