@@ -10,6 +10,7 @@ mod atomic_tests;
 mod connections;
 #[cfg(test)]
 mod dead_letter_tests;
+mod deletion;
 mod groups;
 mod host;
 mod start;

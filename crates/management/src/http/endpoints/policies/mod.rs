@@ -2,6 +2,7 @@
 
 mod authority;
 pub(super) mod parameters;
+mod targets;
 
 use std::sync::Arc;
 
@@ -11,17 +12,16 @@ use axum::{
 };
 use serde_json::{Map, Value};
 use tanda_api::event::{Event, EventKind};
-use tanda_api::policy::{Policy, PolicyDryRun, PolicyStatus, Target};
+use tanda_api::policy::{Policy, PolicyDryRun, PolicyStatus};
 use tanda_model::{
-    AppliedPolicy, PolicyKind, VhostId, VhostInfo,
+    PolicyKind, VhostId, VhostInfo,
     manage::{
         policy::{ClearPolicy, PolicyEntry, SetPolicies},
         routing::SampleExchanges,
     },
-    settings::Setting,
 };
 
-use self::authority::Authority;
+use self::{authority::Authority, targets::Targets};
 use crate::admin::Admin;
 use crate::http::access;
 use crate::http::auth::AuthContext;
@@ -397,46 +397,6 @@ impl Policies {
         let (action, object) = (format!("{verb}{noun}"), format!("{name} in {vhost}"));
         self.auth.check(may, &action, &object)?;
         Ok((action, object))
-    }
-}
-
-/// Selects the objects that one policy applies to.
-struct Targets {
-    kind: PolicyKind,
-    name: String,
-    /// The policy's keys. An object also reports those of its policy of the other kind.
-    keys: Vec<String>,
-}
-
-impl Targets {
-    /// Each object comes with whether it can keep deduplication keys.
-    fn among<'a>(
-        &self,
-        all: impl Iterator<Item = (&'a str, &'a AppliedPolicy, bool)>,
-    ) -> Vec<Target> {
-        let own = |keys: &[String]| {
-            let own = self.keys.iter().filter(|key| keys.contains(key));
-            own.cloned().collect()
-        };
-        let selected = all.filter(|(_, it, _)| {
-            let name = match self.kind {
-                PolicyKind::Regular => &it.policy,
-                PolicyKind::Operator => &it.operator_policy,
-            };
-            name.as_deref() == Some(&self.name)
-        });
-        let targets = selected.map(|(name, it, keeps_keys)| {
-            let mut without_effect = it.without_effect.clone();
-            without_effect.extend((!keeps_keys).then(|| Setting::DedupKey.name().to_owned()));
-            Target {
-                name: name.to_owned(),
-                pending: own(&it.pending),
-                without_effect: own(&without_effect),
-            }
-        });
-        let mut targets: Vec<_> = targets.collect();
-        targets.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-        targets
     }
 }
 
