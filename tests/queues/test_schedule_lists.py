@@ -163,6 +163,8 @@ def test_a_login_changes_only_the_queues_of_its_grants(vhost, broker):
     denied += [vhost.key(*own, "consume:b"), Vhost(broker, unique()).key(*EVERYTHING)]
     for key in denied:
         assert vhost.put({"schedules": [entry("a/new")]}, key=key)[0] == 403
+    # A login without the grants cannot make the broker search calendars.
+    assert vhost.put({"schedules": [entry("a/new") | {"cron": "?"}]}, key=denied[0])[0] == 403
     assert vhost.put({"schedules": []}, key=denied[-1])[0] == 403
     assert vhost.stored() == before
     body = {"schedules": [entry("a/new")]}

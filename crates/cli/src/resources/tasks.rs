@@ -59,7 +59,11 @@ impl Tasks {
             if task.state != State::Running {
                 return Ok(response);
             }
-            progress.at(task.examined, Some(task.total));
+            // The total includes the jobs of other tenants.
+            progress.at(
+                task.examined,
+                task.fairness_key.is_none().then_some(task.total),
+            );
             tokio::select! {
                 () = &mut stop => return self.cancel(&task.id).await,
                 () = sleep(interval) => interval = POLL_INTERVAL_MAX.min(2 * interval),

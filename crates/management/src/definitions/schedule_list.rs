@@ -26,11 +26,16 @@ pub(crate) struct ListEntry {
 }
 
 impl ScheduleList {
-    /// Searches the calendar, so this needs a thread that may block.
+    /// Searches the calendar, so this needs a thread that may block. `permit` sees each entry's
+    /// queue before that search.
     ///
     /// # Errors
     /// The text for the client.
-    pub(crate) fn parse(application: String, body: &[u8]) -> Result<Self, String> {
+    pub(crate) fn parse(
+        application: String,
+        body: &[u8],
+        mut permit: impl FnMut(&str) -> Result<(), String>,
+    ) -> Result<Self, String> {
         if !(1..=APPLICATION_BYTES_MAX).contains(&application.len()) {
             return Err(format!(
                 "the application's name has {} bytes; use 1 to {APPLICATION_BYTES_MAX}",
@@ -59,12 +64,16 @@ impl ScheduleList {
             is_dry_run,
         };
         for item in items {
-            list.add(item)?;
+            list.add(item, &mut permit)?;
         }
         Ok(list)
     }
 
-    fn add(&mut self, item: &RawValue) -> Result<(), String> {
+    fn add(
+        &mut self,
+        item: &RawValue,
+        permit: impl FnOnce(&str) -> Result<(), String>,
+    ) -> Result<(), String> {
         let number = self.entries.len() + 1;
         if number > ENTRIES_MAX {
             return Err(format!(
@@ -82,8 +91,10 @@ impl ScheduleList {
                 "the list has the schedule {name:?} twice; give each its own name"
             ));
         }
-        let entry = self.read(&name, entry);
-        let entry = entry.map_err(|it| format!("the schedule {name:?}: {it}"))?;
+        let about = |it| format!("the schedule {name:?}: {it}");
+        let queue = entry.text("queue").map_err(about)?;
+        permit(&queue)?;
+        let entry = self.read(&name, queue, entry).map_err(about)?;
         let warnings = entry.schedule.spec.rule.warnings();
         if !warnings.is_empty() {
             self.warnings.insert(name.clone(), warnings);
@@ -92,8 +103,7 @@ impl ScheduleList {
         Ok(())
     }
 
-    fn read(&self, name: &str, mut entry: Entry) -> Result<ListEntry, String> {
-        let queue = entry.text("queue")?;
+    fn read(&self, name: &str, queue: String, mut entry: Entry) -> Result<ListEntry, String> {
         // A list never replaces a schedule that it may not adopt.
         entry.take("replace");
         let mut message = Entry::new(entry.object("message")?);

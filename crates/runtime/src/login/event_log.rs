@@ -96,7 +96,11 @@ impl EventLog {
     ) -> (Vec<Event>, u64) {
         let lists = self.lists.lock();
         let selected = (lists.by_vhost.iter()).filter(|(key, _)| is_selected(key.vhost.as_deref()));
-        let forgotten_at_ms = selected.clone().map(|(_, it)| it.forgotten_at_ms).max();
+        // Regular cancellations would otherwise cast doubt on all other events.
+        let long = selected
+            .clone()
+            .filter(|(key, _)| key.events_max == EVENTS_MAX);
+        let forgotten_at_ms = long.map(|(_, it)| it.forgotten_at_ms).max();
         let events = selected.flat_map(|(_, it)| &it.events);
         let events = events.filter(|it| is_wanted(it)).cloned();
         (events.collect(), forgotten_at_ms.unwrap_or(0))
@@ -164,7 +168,12 @@ mod tests {
     fn cancellations_evict_no_other_events() {
         let log = EventLog::new(0);
         log.push(Event::new(EventKind::Purge, ""));
-        (0..5000).for_each(|_| log.push(Event::new(EventKind::Cancellation, "")));
+        let cancellation = |at_ms| Event {
+            at_ms,
+            ..Event::new(EventKind::Cancellation, "")
+        };
+        (0..5000).for_each(|it| log.push(cancellation(it)));
+        assert_eq!(log.read(|_| true, |_| true).1, 0);
         let count = |kind| log.read(|_| true, |it| it.kind == kind).0.len();
         let counts = [EventKind::Purge, EventKind::Cancellation].map(count);
         assert_eq!(counts, [1, JOB_EVENTS_MAX]);

@@ -97,9 +97,12 @@ function Progress({ job, queue }: { job: Job; queue: QueueId }) {
       <Failure message={job.error ?? undefined} />
       {job.state === "running" && (
         <>
-          <Bar fraction={job.examined / job.total}>
-            {format.percent(job.examined / (job.total || 1))}
-          </Bar>
+          {/* The total includes the jobs of other tenants. */}
+          {job.fairness_key == null && (
+            <Bar fraction={job.examined / job.total}>
+              {format.percent(job.examined / (job.total || 1))}
+            </Bar>
+          )}
           <button type="button" onClick={cancel}>
             Stop
           </button>

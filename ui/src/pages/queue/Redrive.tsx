@@ -85,9 +85,8 @@ export function Redrive(props: Props) {
         label="Start redrive"
         title={`Redrive ${format.plural(countOf(job), "job")}?`}
         run={async () => {
-          // Dead letters that arrived after the dry run do not raise the confirmed number.
           await send("post", REDRIVE.all, queue, {
-            body: { ...tried.request, count: countOf(job) },
+            body: { ...tried.request, count: countOf(job), before: job.tail },
           });
           setTried(undefined);
           return "The redrive has started.";

@@ -62,12 +62,13 @@ async fn set(
     // The body's reservation also covers the parsed list, so it lasts until the response.
     let body = BufferedBody::read(request, &state, BODY_BYTES_MAX).await?;
     let bytes = body.clone();
-    let list = blocking::run(move || ScheduleList::parse(name, &bytes)).await?;
-    let list = list.map_err(bad)?;
+    let scope = Scope::new(auth.clone(), ACTION, &vhost, &name);
+    let (list, scope) = blocking::run(move || (parse(name, &bytes, &scope), scope)).await?;
+    let list = list?;
     let update = Update {
         state: &state,
         client: state.client.bulk(),
-        scope: Scope::new(auth.clone(), ACTION, &vhost, &list.application),
+        scope,
         auth,
         vhost: vhosts::find(&state, &vhost).await?,
         list: &list,
@@ -80,6 +81,19 @@ async fn set(
         deleted: plan.obsolete.into_iter().map(|it| it.0).collect(),
         warnings: list.warnings,
     }))
+}
+
+/// Stops at the first queue that the client may not use.
+fn parse(application: String, body: &[u8], scope: &Scope) -> Result<ScheduleList, Problem> {
+    let mut is_forbidden = false;
+    let permit = |queue: &str| {
+        let permitted = may_read(scope, queue).and_then(|()| may_change(scope, queue));
+        permitted.inspect_err(|_| is_forbidden = true)
+    };
+    ScheduleList::parse(application, body, permit).map_err(|text| match is_forbidden {
+        true => scope.forbidden(text),
+        false => bad(text),
+    })
 }
 
 struct Update<'a> {
@@ -101,16 +115,10 @@ struct Plan {
 }
 
 impl Update<'_> {
-    /// Checks the permissions and the conflicts, and changes nothing.
+    /// Checks the conflicts and the permission to delete, and changes nothing.
     async fn plan(&self) -> Result<Plan, Problem> {
         let entries = self.list.entries.values();
         let listed: BTreeSet<&str> = entries.map(|it| it.queue.as_str()).collect();
-        for queue in &listed {
-            let permitted =
-                may_read(&self.scope, queue).and_then(|()| may_change(&self.scope, queue));
-            permitted.map_err(|text| self.scope.forbidden(text))?;
-            tokio::task::coop::consume_budget().await;
-        }
         // An earlier list may have named any queue.
         let vhosts = std::slice::from_ref(&self.vhost);
         let scheduled = scheduled_queues(&self.client, vhosts).await?;
