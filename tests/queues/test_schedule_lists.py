@@ -1,12 +1,13 @@
 """The request that sets all schedules of an application."""
 
+import re
 from dataclasses import dataclass
 
 import pytest
 import requests
 
 from broker import ADMIN_KEY, AUTHENTICATION, parse_grants
-from checks import having, unique
+from checks import having, unique, until
 from client import TIMEOUT_S
 from clients import FullBroker
 
@@ -100,17 +101,18 @@ def test_a_list_changes_only_its_application_in_its_virtual_host(vhost, broker):
 
 
 def test_an_unchanged_list_writes_nothing(vhost, broker):
-    def writes():
-        return (broker.directory / "log").read_text().count("SetSchedule")
+    def written():
+        log = (broker.directory / "log").read_text()
+        return sorted(re.findall(rf"SetSchedule.*{vhost.name}.*schedule (\w+)", log))
 
-    first, start = entry("a/first", cron="15 10 ? * 6L"), writes()
+    first = entry("a/first", cron="15 10 ? * 6L")
     vhost.declare(first, entry("b/second"))
-    assert writes() == start + 2
     answer = {"deleted": [], "warnings": {"first": [vhost.stored()["a/first"]["warnings"][0]]}}
     assert vhost.put({"schedules": [first, entry("b/second")]}) == (200, answer)
-    assert writes() == start + 2
-    vhost.declare(first, entry("b/second", cron="@daily"))
-    assert writes() == start + 3
+    vhost.declare(first, entry("b/second", cron="15 10 * * *"))
+    vhost.declare(entry("a/last"))
+    until(lambda: "last" in written(), "the log has the last change")
+    assert written() == ["first", "last", "second", "second"]
 
 
 def test_an_adopted_schedule_keeps_its_pause(vhost):
