@@ -71,6 +71,11 @@ def check_pauses(clients: Clients, name: str) -> None:
         return {it["key"]: it["paused"] for it in tenants}
 
     until(lambda: paused() == {here: True, everywhere: True, free: False}, "both are marked")
+    output = clients.broker.tanda("tenant", "list", name)
+    paused_line = output.partition("these tenants are paused:")[2].splitlines()[0]
+    assert [it in paused_line for it in (here, everywhere, free)] == [True, True, False]
+    # Other tests share this broker, and all their queues would list this pause.
+    clients.broker.api("DELETE", f"tenants/{everywhere}/pause")
 
 
 def test_the_history_of_a_new_queue_starts_at_zero(clients: Clients, name: str) -> None:

@@ -108,10 +108,13 @@ def test_undecodable_json_fails_without_a_retry(connect, fila, broker, name):
     payloads = [b"private", b"", b'{"a": "\xff"}', b"{} private", b"[" * 20_000]
     fila.fill(fila.create(name, max_attempts=9), payloads)
     connect.worker(fila, name, concurrency=2, json=True)
-    for letter in dead_letters(broker, name, len(payloads)):
+    letters = dead_letters(broker, name, len(payloads))
+    for letter in letters:
         has(letter, reason="rejected")
-        assert "the payload is not valid JSON" in letter["error"]
         assert "private" not in letter["error"]
+    # A parser can reach its limit of nesting before the end of the last payload.
+    others = [it["error"] for it in letters if "the payload is not valid JSON" not in it["error"]]
+    assert ["JSON is nested more than" in it for it in others] in ([], [True])
 
 
 @pytest.mark.parametrize("headers", [{}, {"priority": "rank", "ttl": "life"}], ids=["default", "renamed"])

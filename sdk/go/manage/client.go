@@ -293,6 +293,9 @@ func (c *Client) CancelRemoval(ctx context.Context, queue, id string) (RemovalSt
 func (c *Client) Purge(ctx context.Context, queue string, opts PurgeOptions) (uint64, error) {
 	var response struct{ Purged uint64 }
 	query := CancelOptions{ForgetKey: opts.ForgetKey}.query()
+	if opts.Before != nil {
+		query.Set("before", *opts.Before)
+	}
 	err := c.api.call(ctx, request{method: http.MethodPost, path: c.path(queue, "purge"), query: query}, &response)
 	return response.Purged, err
 }

@@ -46,6 +46,8 @@ type RemovalSpec struct {
 	Force bool
 	// ForgetKey frees the deduplication keys, so that the jobs can be sent again.
 	ForgetKey bool
+	// Before is the Tail of a dry run. The messages that arrived later stay.
+	Before *string
 
 	_ struct{}
 }
@@ -54,6 +56,8 @@ type RemovalSpec struct {
 type PurgeOptions struct {
 	// ForgetKey frees the deduplication keys, so that the jobs can be sent again.
 	ForgetKey bool
+	// Before is the Tail of a dry run. The messages that arrived later stay.
+	Before *string
 }
 
 // Removal is the result of [Client.Remove].
@@ -72,10 +76,11 @@ func (s RemovalSpec) request() any {
 	}
 	return struct {
 		RemoveOptions
-		Filter    filter `json:"filter"`
-		Force     bool   `json:"force,omitempty"`
-		ForgetKey bool   `json:"forget_key,omitempty"`
-	}{s.Options, filter{s.Filter, s.Error, s.DeadLetters, s.Origin, s.ID}, s.Force, s.ForgetKey}
+		Filter    filter  `json:"filter"`
+		Force     bool    `json:"force,omitempty"`
+		ForgetKey bool    `json:"forget_key,omitempty"`
+		Before    *string `json:"before,omitempty"`
+	}{s.Options, filter{s.Filter, s.Error, s.DeadLetters, s.Origin, s.ID}, s.Force, s.ForgetKey, s.Before}
 }
 
 // RemovalList has the running and recently ended removals of a queue, oldest first.
@@ -95,6 +100,8 @@ type RemovalStatus struct {
 	DryRun      bool    `json:"dry_run"`
 	// Total counts the messages in the queue at the start.
 	Total, Examined uint64
+	// Tail is the end of the queue at the start of a dry run.
+	Tail string
 }
 
 // err is the result of a job that has ended.

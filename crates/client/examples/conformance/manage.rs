@@ -68,7 +68,8 @@ impl Managers {
             }
             "purge" => {
                 let options = PurgeOptions::default()
-                    .when(command.flag("forget_key"), PurgeOptions::forget_key);
+                    .when(command.flag("forget_key"), PurgeOptions::forget_key)
+                    .with(command.optional_text("before"), PurgeOptions::before);
                 return Ok(json!({ "purged": manager.purge(queue, options).await? }));
             }
             "set_schedule" | "delete_schedule" | "schedules" => {
@@ -122,6 +123,7 @@ fn remove(command: Arguments<'_>) -> Remove {
         .when(filter.flag("dead_letters"), Remove::dead_letters)
         .when(command.flag("force"), Remove::force)
         .when(command.flag("forget_key"), Remove::forget_key)
+        .with(command.optional_text("before"), Remove::before)
         .with(command.number("count"), Remove::count)
         .with(command.number("rate"), Remove::rate)
         .when(command.flag("dry_run"), Remove::dry_run)

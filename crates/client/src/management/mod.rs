@@ -337,8 +337,12 @@ impl Management {
     ///
     /// # Errors
     /// `queue_not_found`.
-    pub async fn purge(&self, queue: &str, options: PurgeOptions) -> Result<u64, ManagementError> {
-        let path = self.path(queue, "purge")? + options.query();
+    pub async fn purge(
+        &self,
+        queue: &str,
+        options: PurgeOptions<'_>,
+    ) -> Result<u64, ManagementError> {
+        let path = self.path(queue, "purge")? + &options.query();
         let Purged { purged } = self.http.call(Method::POST, &path, None).await?;
         Ok(purged)
     }

@@ -1,5 +1,7 @@
 //! The options of requests about one message, and of a purge.
 
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+
 /// What the broker returns of a message.
 #[derive(Debug, Clone, Copy, Default)]
 #[must_use]
@@ -66,19 +68,31 @@ impl CancelOptions {
 /// The options of [`Management::purge`](super::Management::purge).
 #[derive(Debug, Clone, Copy, Default)]
 #[must_use]
-pub struct PurgeOptions {
+pub struct PurgeOptions<'a> {
     forget_key: bool,
+    before: Option<&'a str>,
 }
 
-impl PurgeOptions {
+impl<'a> PurgeOptions<'a> {
+    /// Leaves the messages that arrived after this [`tail`](super::RemovalStatus::tail).
+    pub const fn before(mut self, tail: &'a str) -> Self {
+        self.before = Some(tail);
+        self
+    }
+
     /// Frees the deduplication keys, so that the jobs can be sent again.
     pub const fn forget_key(mut self) -> Self {
         self.forget_key = true;
         self
     }
 
-    pub(super) const fn query(self) -> &'static str {
-        flag(self.forget_key, "?forget_key=true")
+    pub(super) fn query(self) -> String {
+        let before = self
+            .before
+            .map(|it| format!("before={}", utf8_percent_encode(it, NON_ALPHANUMERIC)));
+        let forget_key = self.forget_key.then(|| "forget_key=true".to_owned());
+        let pairs = Vec::from_iter(before.into_iter().chain(forget_key));
+        flag(!pairs.is_empty(), "?").to_owned() + &pairs.join("&")
     }
 }
 

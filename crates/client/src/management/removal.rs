@@ -85,6 +85,12 @@ impl Remove {
         self
     }
 
+    /// Leaves the messages that arrived after this [`tail`](RemovalStatus::tail).
+    pub fn before(mut self, tail: impl Into<String>) -> Self {
+        self.0.before = Some(tail.into());
+        self
+    }
+
     /// Removes at most this many messages.
     pub const fn count(mut self, messages: u64) -> Self {
         self.0.count = Some(messages);
@@ -171,6 +177,8 @@ pub struct RemovalStatus {
     /// The messages in the queue at its start.
     #[serde(default)]
     pub total: u64,
+    /// For a dry run, the end of the queue at its start.
+    pub tail: Option<String>,
     /// The messages that it has compared with the filter.
     #[serde(default)]
     pub examined: u64,

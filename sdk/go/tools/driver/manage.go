@@ -81,6 +81,7 @@ var manageCommands = map[string]command{
 			},
 			Error: optionalString(f, "error"), DeadLetters: f.bool("dead_letters"), Origin: optionalString(f, "origin"),
 			ID: optionalString(f, "id"), Force: a.bool("force"), ForgetKey: a.bool("forget_key"),
+			Before:  optionalString(a, "before"),
 			Options: manage.RemoveOptions{Count: a.int("count"), Rate: a.int("rate"), DryRun: a.bool("dry_run")},
 		})
 		return object{"matched": r.Matched, "removed": r.Removed}, err
@@ -94,7 +95,8 @@ var manageCommands = map[string]command{
 		return removalStatus(status), err
 	},
 	"manage.purge": func(ctx context.Context, a object) (object, error) {
-		purged, err := manager(a).Purge(ctx, a.string("queue"), manage.PurgeOptions{ForgetKey: a.bool("forget_key")})
+		opts := manage.PurgeOptions{ForgetKey: a.bool("forget_key"), Before: optionalString(a, "before")}
+		purged, err := manager(a).Purge(ctx, a.string("queue"), opts)
 		return object{"purged": purged}, err
 	},
 	"manage.set_schedule": func(ctx context.Context, a object) (object, error) {

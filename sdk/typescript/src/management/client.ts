@@ -230,14 +230,14 @@ export class Management {
   /** Removes the waiting messages of all fairness keys, and returns their number. */
   async purge(
     queue: string,
-    { forgetKey, signal, ...rest }: model.PurgeOptions = {},
+    { forgetKey, before, signal, ...rest }: model.PurgeOptions = {},
   ): Promise<number> {
     // The broker would ignore an option such as `fairnessKey` or `dryRun`, and purge everything.
     const [unknown] = Object.keys(rest);
     if (unknown !== undefined) {
       throw new TypeError(`purge has no option ${unknown}; use remove to select messages`);
     }
-    const path = `${this.#path(queue)}/purge?${toQuery({ forgetKey })}`;
+    const path = `${this.#path(queue)}/purge?${toQuery({ forgetKey, before })}`;
     return (await this.#http.request<{ purged: number }>("POST", path, signal)).purged;
   }
 

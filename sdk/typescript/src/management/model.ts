@@ -105,10 +105,12 @@ export interface ReleaseOptions extends LookupOptions {
 export interface PurgeOptions extends Abortable {
   /** Frees the deduplication keys, so that the jobs can be sent again. */
   forgetKey?: boolean;
+  /** The `tail` of a dry run in `removals`. The messages that arrived later stay. */
+  before?: string;
 }
 
 /** The options of `cancel`. */
-export interface CancelOptions extends LookupOptions, PurgeOptions {
+export interface CancelOptions extends LookupOptions, Omit<PurgeOptions, "before"> {
   /** Also removes a leased message. Its worker aborts the handler at the next renewal. */
   force?: boolean;
 }
@@ -229,6 +231,8 @@ export interface RemovalStatus extends Removal {
   dryRun: boolean;
   /** The messages in the queue at its start. */
   total: number;
+  /** For a dry run, the end of the queue at its start. */
+  tail?: string;
   examined: number;
   error: string | null;
 }

@@ -51,6 +51,11 @@ pub(super) async fn run(args: ListArgs, mut target: Target) -> Result<(), Failur
     if let Some(since) = list.since_ms.filter(|_| !target.json).map(timestamps::utc) {
         note(format_args!("deliveries are counted since {since}"));
     }
+    let paused = list.tenants.iter().filter(|it| it.paused == Some(true));
+    let paused = Vec::from_iter(paused.map(|it| &it.key));
+    if !paused.is_empty() && !target.json {
+        note(format_args!("these tenants are paused: {paused:?}"));
+    }
     for warning in &list.warnings {
         note(format_args!("warning: {warning}"));
     }

@@ -109,9 +109,10 @@ class AsyncManagement:
         dry_run: bool = False,
         force: bool = False,
         forget_key: bool = False,
+        before: str | None = None,
     ) -> Removal:
         """See `Management.remove`. The wait occupies no thread."""
-        fields = {"count": count, "rate": rate, "dry_run": dry_run}
+        fields = {"count": count, "rate": rate, "before": before, "dry_run": dry_run}
         fields |= {"force": force, "forget_key": forget_key}
         job = await self._run(self._inner._start_removal, queue, filter, **fields)
         delays = poll_delays()

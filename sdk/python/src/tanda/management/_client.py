@@ -225,6 +225,7 @@ class Management:
         dry_run: bool = False,
         force: bool = False,
         forget_key: bool = False,
+        before: str | None = None,
     ) -> Removal:
         """Remove up to `count` matching messages, at most `rate` a second, and wait for the end.
 
@@ -233,9 +234,10 @@ class Management:
         Args:
             force: Also removes messages in flight, and cancels their handlers.
             forget_key: Frees the deduplication keys, so that the jobs can be sent again.
+            before: The `tail` of a dry run in `removals`. The messages that arrived later stay.
         """
         flags = {"dry_run": dry_run, "force": force, "forget_key": forget_key}
-        job = self._start_removal(queue, filter, count=count, rate=rate, **flags)
+        job = self._start_removal(queue, filter, count=count, rate=rate, before=before, **flags)
         delays = poll_delays()
         while not (removal := self._poll_removal(job)):
             time.sleep(next(delays))
@@ -250,9 +252,9 @@ class Management:
         path = f"{self._path(queue)}/removals/{segment(id)}"
         return self._http.fetch("DELETE", path, lambda it: decode_record(RemovalStatus, it))
 
-    def purge(self, queue: str, *, forget_key: bool = False) -> int:
+    def purge(self, queue: str, *, forget_key: bool = False, before: str | None = None) -> int:
         """Remove the waiting messages of all fairness keys, and return their number."""
-        path = f"{self._path(queue)}/purge?{_query(forget_key=forget_key)}"
+        path = f"{self._path(queue)}/purge?{_query(forget_key=forget_key, before=before)}"
         return self._http.fetch("POST", path, lambda it: int(it["purged"]))
 
     def set_schedule(

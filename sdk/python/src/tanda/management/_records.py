@@ -111,6 +111,8 @@ class RemovalStatus:
     removed: int
     skipped: int
     error: str | None
+    tail: str | None = None
+    """For a dry run, the end of the queue at its start."""
 
 
 @dataclass(frozen=True)
