@@ -29,6 +29,7 @@ class Request:
 class QueuePeer:
     def __init__(self, jobs: int, lease_ms: int) -> None:
         self.requests: list[Request] = []
+        self.enqueue_sizes: list[int] = []
         self.ignored: set[int] = set()
         """The requests with these opcodes get no reply."""
         self.connections = self.refused = 0
@@ -98,6 +99,7 @@ class QueuePeer:
         if op in self.ignored:
             return
         if op == Op.ENQUEUE:
+            self.enqueue_sizes.append(len(subjects))
             link.send(enqueue_result(request_id, body))
         elif batch:
             size = 9 if op == Op.EXTEND_LEASE else 1

@@ -1,8 +1,10 @@
 """Named jobs against scripted peers: the upgrade, the settings, time limits and forks."""
 
 import asyncio
+import itertools
 import json
 import os
+import random
 import re
 import struct
 import subprocess
@@ -22,6 +24,7 @@ from tanda.fila import _wire as wire
 from tanda.fila._upgrade import UpgradeExchange
 from tanda.fila._wire import Op
 from tanda.jobs import Cron, Definition, Every, _queues
+from tanda.jobs._line import Line
 from tanda.jobs._wait import Wait
 from tanda.management import Management
 
@@ -127,15 +130,52 @@ def test_a_send_needs_the_route_of_the_settings() -> None:
         define(jobs).send()
 
 
-def test_concurrent_first_sends_keep_their_order() -> None:
+def test_concurrent_senders_of_a_new_client_keep_their_order_and_share_requests() -> None:
+    numbers = itertools.count()
+
     async def main(url: str, address: str) -> None:
         async with tanda.AsyncJobs(url, addresses=address) as jobs:
             job = jobs.define("a")(lambda job, number: None)
-            await asyncio.gather(*(job.send(it) for it in range(50)))
+
+            async def sender() -> None:
+                for _ in range(10):
+                    await job.send(next(numbers))
+
+            await asyncio.gather(*(sender() for _ in range(200)))
 
     with peer(answer(200, SETTINGS)) as address, queue_peer() as fila:
         asyncio.run(main(f"http://{address}", fila.address))
-    assert [json.loads(it.subject)["number"] for it in fila.of(Op.ENQUEUE)] == list(range(50))
+    assert [json.loads(it.subject)["number"] for it in fila.of(Op.ENQUEUE)] == list(range(2000))
+    assert len(fila.enqueue_sizes) < 200
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_a_line_keeps_the_order_whatever_its_calls_wait_for(seed: int) -> None:
+    draw, line, numbers = random.Random(seed), Line(), itertools.count()
+    expected: list[int] = []
+    returned: list[int] = []
+
+    async def pause() -> None:
+        for _ in range(draw.choice([0, 0, 0, 1, 2, 7])):
+            await asyncio.sleep(0)
+
+    async def step(number: int) -> int:
+        await pause()
+        if draw.random() < 0.1:
+            raise asyncio.CancelledError
+        expected.append(number)
+        return number
+
+    async def sender() -> None:
+        for _ in range(20):
+            await pause()
+            returned.append(await line.wait(step(next(numbers))))
+
+    async def main() -> None:
+        await asyncio.gather(*(sender() for _ in range(1 + seed)), return_exceptions=True)
+
+    asyncio.run(main())
+    assert (returned, line.length) == (sorted(expected), 0)
 
 
 def test_settings_come_from_a_host_that_serves_and_outlast_an_outage(

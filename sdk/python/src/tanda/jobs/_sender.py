@@ -21,6 +21,7 @@ from ._wait import Wait
 lazy from ..fila import Client
 lazy from ..management import AsyncManagement, JobBatch
 lazy from ._batch import Batch
+lazy from ._line import Line
 
 _CONNECTING, _SENDING = "the connection attempt", "the send"
 
@@ -161,8 +162,7 @@ class AsyncSender(_BaseSender):
         self._connecting: dict[
             asyncio.AbstractEventLoop, asyncio.Task[AsyncClient | TandaError]
         ] = {}
-        self._adapting: dict[tuple[asyncio.AbstractEventLoop, str], asyncio.Event] = {}
-        """For each queue, the end of the latest send's wait for settings and a connection."""
+        self._lines: dict[tuple[asyncio.AbstractEventLoop, str], Line] = {}
 
     async def client(self) -> AsyncClient:
         if client := self._live():
@@ -182,10 +182,10 @@ class AsyncSender(_BaseSender):
     async def send(self, message: Message) -> Receipt:
         queues, wait = self._queues, self._wait()
         # A refresh in the background may need this loop for its token.
-        self._management._loop = asyncio.get_running_loop()
-        client = None if self._adapting else self._live()
+        self._management._loop = loop = asyncio.get_running_loop()
+        client = None if self._lines and (loop, message.queue) in self._lines else self._live()
         if not (client and (adapted := queues.adapt_cached(message))):
-            client, adapted = None, await self._adapt(message, wait)
+            client, adapted = None, await self._adapt_in_order(message, wait)
         try:
             return await self._send(adapted, wait, client)
         except ServerError as error:
@@ -214,21 +214,21 @@ class AsyncSender(_BaseSender):
     def _wait(self) -> Wait:
         return Wait(self._limit, has_connected=bool(self._clients))
 
-    async def _adapt(self, message: Message, wait: Wait) -> Message:
-        """Connect too, and return in the order of the queue's calls, which no wait would keep."""
+    async def _adapt_in_order(self, message: Message, wait: Wait) -> Message:
         key = asyncio.get_running_loop(), message.queue
-        earlier, adapted = self._adapting.get(key), self._queues.adapt_cached(message)
-        self._adapting[key] = done = asyncio.Event()
+        line = self._lines.setdefault(key, Line())
         try:
-            adapted = adapted or await self._request(wait, self._queues.adapt, message)
-            await wait.repeat_async(self.client, _CONNECTING)
-            if earlier:
-                await earlier.wait()
-            return adapted
+            return await line.wait(self._adapt(message, wait))
         finally:
-            done.set()
-            if self._adapting.get(key) is done:
-                del self._adapting[key]
+            if not line.length:
+                del self._lines[key]
+
+    async def _adapt(self, message: Message, wait: Wait) -> Message:
+        """Connect too."""
+        adapted = self._queues.adapt_cached(message)
+        adapted = adapted or await self._request(wait, self._queues.adapt, message)
+        await wait.repeat_async(self.client, _CONNECTING)
+        return adapted
 
     async def _request[T](self, wait: Wait, step: Callable[[Any, Wait], T], subject: object) -> T:
         run = partial(self.in_thread, step, subject, wait)

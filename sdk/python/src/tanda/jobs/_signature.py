@@ -10,6 +10,8 @@ from .._annotations import signature_of
 from .._errors import InvalidArgumentError
 from ._codec import Codecs, Fields, Memo, Mismatch, UnknownField, check_arguments, encode
 
+_decode_json = json.JSONDecoder().decode
+
 
 class UnfitArgumentError(InvalidArgumentError, TypeError):
     """Also a TypeError, which tests with `FakeJobs` expect for an argument of a wrong type."""
@@ -78,7 +80,7 @@ class Signature:
         memo = Memo()
         memo.former = self._former
         try:
-            value = json.loads(payload.decode())
+            value = _decode_json(payload.decode())
             arguments: dict[str, Any] = self.decoder.decode(value, memo)
         except RecursionError:
             raise ValueError("the payload is nested too deeply") from None
