@@ -224,7 +224,7 @@ class AsyncSender(_BaseSender):
                 del self._lines[key]
 
     async def _adapt(self, message: Message, wait: Wait) -> Message:
-        """Connect too."""
+        """Adapt the message to its queue, and wait for a connection."""
         adapted = self._queues.adapt_cached(message)
         adapted = adapted or await self._request(wait, self._queues.adapt, message)
         await wait.repeat_async(self.client, _CONNECTING)

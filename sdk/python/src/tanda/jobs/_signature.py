@@ -10,8 +10,6 @@ from .._annotations import signature_of
 from .._errors import InvalidArgumentError
 from ._codec import Codecs, Fields, Memo, Mismatch, UnknownField, check_arguments, encode
 
-_decode_json = json.JSONDecoder().decode
-
 
 class UnfitArgumentError(InvalidArgumentError, TypeError):
     """Also a TypeError, which tests with `FakeJobs` expect for an argument of a wrong type."""
@@ -80,7 +78,7 @@ class Signature:
         memo = Memo()
         memo.former = self._former
         try:
-            value = _decode_json(payload.decode())
+            value = json.loads(payload.decode())
             arguments: dict[str, Any] = self.decoder.decode(value, memo)
         except RecursionError:
             raise ValueError("the payload is nested too deeply") from None

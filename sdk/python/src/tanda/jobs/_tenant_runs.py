@@ -13,7 +13,7 @@ class TenantRuns:
         self._running: set[int] = set()
 
     def add(self, job: Job[Any]) -> None:
-        if job.delivery.fairness_key:
+        if job.tenant:
             self._running.add(id(job))
 
     def remove(self, job: Job[Any]) -> None:
