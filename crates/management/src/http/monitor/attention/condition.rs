@@ -35,6 +35,16 @@ pub(crate) struct Subject {
     pub(crate) job_batch: Option<Box<JobBatchReport>>,
     pub(crate) unmatched_key: Option<UnmatchedKey>,
     pub(crate) starvation: Option<Box<Starvation>>,
+    pub(crate) limit_source: Option<LimitSource>,
+}
+
+/// Who has set the limit that a waiting job exceeds.
+#[derive(Debug)]
+pub(crate) enum LimitSource {
+    /// The job's queue or an override, so the job waits to be dead-lettered.
+    Own,
+    /// Another queue of the virtual host.
+    Queue(String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -199,6 +209,10 @@ impl Condition {
             ..Subject::default()
         }));
         Self { subject, ..self }
+    }
+
+    pub(crate) fn limit_source(&self) -> Option<&LimitSource> {
+        self.subject.as_ref()?.limit_source.as_ref()
     }
 
     pub(super) fn names(&self) -> Option<&AttentionSubject> {

@@ -15,6 +15,7 @@ mod inspection;
 mod job_batches;
 mod job_findings;
 mod job_trend;
+mod limit_source;
 mod outcome_trend;
 pub(crate) mod overdue;
 mod purpose;

@@ -6,32 +6,43 @@ use tanda_api::attention::AttentionSubject;
 use tanda_model::Millis;
 use tanda_model::throttle::faults::{Starvation, ThrottleFaults};
 
-use super::condition::{Cause, Condition, CostCause, Subject};
+use super::condition::{Cause, Condition, CostCause, LimitSource, Subject};
 
-pub(super) fn conditions(faults: &ThrottleFaults, now: Millis) -> impl Iterator<Item = Condition> {
-    let condition = move |cause, throttle: &String, message_id| {
-        let names = AttentionSubject {
-            message_id,
-            throttle: Some(throttle.clone()),
-            ..AttentionSubject::default()
-        };
-        Cause::Cost(cause).since(now).about(names, 0)
+pub(super) fn conditions(
+    faults: &ThrottleFaults,
+    limit_source: Option<LimitSource>,
+    now: Millis,
+) -> impl Iterator<Item = Condition> {
+    let condition = move |cause, throttle: &String, mut subject: Subject| {
+        subject.names.throttle = Some(throttle.clone());
+        Condition {
+            subject: Some(Arc::new(subject)),
+            ..Cause::Cost(cause).since(now)
+        }
     };
     let full = faults.out_of_buckets.iter();
-    let full = full.map(move |it| condition(CostCause::OutOfBuckets, it, None));
-    let above_limit = faults.above_limit.iter().map(move |it| {
+    let full = full.map(move |it| condition(CostCause::OutOfBuckets, it, Subject::default()));
+    let above_limit = faults.above_limit.as_ref().map(|it| {
         let cause = CostCause::AboveLimitWaiting {
             cost: it.cost,
             limit: it.limit,
         };
-        condition(cause, &it.throttle, Some(it.message.to_string()))
+        let subject = Subject {
+            names: AttentionSubject {
+                message_id: Some(it.message.to_string()),
+                ..AttentionSubject::default()
+            },
+            limit_source,
+            ..Subject::default()
+        };
+        condition(cause, &it.throttle, subject)
     });
     let conflicts = faults.conflicts.iter().map(move |it| {
         let cause = match it.is_of_unit {
             true => CostCause::Conflict,
             false => CostCause::KeyConflict,
         };
-        condition(cause, &it.throttle, None)
+        condition(cause, &it.throttle, Subject::default())
     });
     full.chain(above_limit).chain(conflicts)
 }

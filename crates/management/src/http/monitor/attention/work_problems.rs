@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 use super::{
     Snapshot,
     condition::{Cause, Condition, Subject},
-    job_batches,
+    job_batches, limit_source,
     snapshot::QueueName,
     throttle_faults, timing_faults,
 };
@@ -164,8 +164,8 @@ impl WorkProblems {
             }
         };
         let found = scan.list(|from| SampleThrottleFaults { from });
-        for faults in found.await.ok()? {
-            let conditions = throttle_faults::conditions(&faults, now);
+        for (faults, source) in limit_source::of_all(monitor, found.await.ok()?).await {
+            let conditions = throttle_faults::conditions(&faults, source, now);
             conditions.for_each(|it| add(faults.vhost, &faults.name, it));
         }
         let found = scan.list(|from| SampleStarvation { from });

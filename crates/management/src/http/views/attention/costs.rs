@@ -5,12 +5,15 @@ use tanda_model::ThrottleLimit;
 use tanda_text::{counted, durations, grouped};
 
 use crate::explain::text::{Commands, quoted};
-use crate::http::monitor::attention::condition::CostCause;
+use crate::http::monitor::attention::condition::{CostCause, LimitSource};
 
 pub(super) struct CostText<'a> {
     pub(super) queue: &'a str,
     pub(super) commands: Commands<'a>,
     pub(super) subject: &'a AttentionSubject,
+    pub(super) limit_source: Option<&'a LimitSource>,
+    /// Whether the caller may see another queue of the virtual host.
+    pub(super) can_see: &'a dyn Fn(&str) -> bool,
 }
 
 impl CostText<'_> {
@@ -67,20 +70,45 @@ impl CostText<'_> {
     fn waiting(&self, throttle: &str, cost: u32, limit: ThrottleLimit) -> (String, String) {
         let id = self.subject.message_id.as_deref();
         let job = id.map_or_else(|| "A job".to_owned(), |it| format!("Job {it}"));
+        let (reason, remedy) = self.reason_to_wait();
         (
             format!(
-                "{job} costs {}, but {throttle} allows {} in {}. The job waits until no other \
-                 tenant has used its bucket for that long.",
+                "{job} costs {}, but {throttle} allows {} in {}. It waits in queue {} because \
+                 {reason}.",
                 grouped(cost.into()),
                 grouped(limit.max_deliveries),
-                durations::exact(limit.window_ms)
+                durations::exact(limit.window_ms),
+                quoted(self.queue)
             ),
             format!(
-                "Raise the limit with `tanda throttle limit`, or send the job again in smaller \
-                 parts. {} removes it.",
+                "{remedy}, or send the job again in smaller parts. {} removes it.",
                 (self.commands).queue("message cancel", &[self.queue, id.unwrap_or("ID")], "")
             ),
         )
+    }
+
+    /// Why a job above a limit is not dead-lettered, and the start of the advice.
+    fn reason_to_wait(&self) -> (String, &'static str) {
+        const OF_OTHER_QUEUE: &str = "Give both queues the same limit";
+        match self.limit_source {
+            Some(LimitSource::Own) => (
+                "the queue cannot dead-letter it: the dead-letter target is missing or full"
+                    .to_owned(),
+                "Give the queue a dead-letter target that has room, raise the limit",
+            ),
+            Some(LimitSource::Queue(other)) if (self.can_see)(other) => (
+                format!("queue {} declares that limit", quoted(other)),
+                OF_OTHER_QUEUE,
+            ),
+            Some(LimitSource::Queue(_)) => (
+                "a queue that you may not see declares that limit".to_owned(),
+                OF_OTHER_QUEUE,
+            ),
+            None => (
+                "the limit is not the queue's own, or the queue cannot dead-letter it".to_owned(),
+                "Raise the limit in every queue and consumer that declares it",
+            ),
+        }
     }
 
     fn charged_one(&self, deliveries: u64, problem: &str) -> (String, String) {

@@ -76,6 +76,8 @@ impl Sentences<'_> {
                 queue,
                 commands,
                 subject: self.subject,
+                limit_source: self.condition.limit_source(),
+                can_see: self.can_see,
             }
             .of(cause),
             Cause::ThrottleStarvation { .. } => self.starvation(),
