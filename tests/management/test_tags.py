@@ -22,7 +22,7 @@ RULES = [
     ("get", "cluster-name|vhost-limits|quotas", MANAGEMENT),
     ("get", "nodes?|history|throttles|cluster|/metrics|feature-flags|auth", MONITORING),
     ("get", "throttle-limits", MONITORING | POLICYMAKER),
-    ("put", "throttles", POLICYMAKER),
+    ("put|post", "throttles", POLICYMAKER),
     ("put|delete", "tenants/{key}/pause", POLICYMAKER),
     ("get", "(user|key)-limits", MONITORING),
     ("get", "vhosts|(operator-)?policies|parameters", MANAGEMENT),

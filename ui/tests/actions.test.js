@@ -151,7 +151,11 @@ test("a bucket of a throttle that counts cost gets an override, and loses it", a
   await ui.go("throttles", "/", "tokens");
   await page.getByText("70 of 100 per hour").waitFor();
   const fields = { Tenant: MARKUP, "Total cost": "500", Window: "1h" };
-  await ui.act("Set override", fields, "Save");
+  await ui.button("Set override").click();
+  await ui.fill(fields);
+  await ui.button("Preview").click();
+  await dialog.getByText("removes no stored job").waitFor();
+  await confirm("Save");
   await page.getByText("70 of 500 per hour").waitFor();
   await checkPage();
   await ui.go("tenants", "/", MARKUP);

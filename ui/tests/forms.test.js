@@ -198,10 +198,15 @@ test("an override needs a unit and a positive limit", async () => {
   await broker.api("POST", `${QUEUES}/limited/settings`, { throttles });
   await ui.go("throttles", "/", "rate");
   await ui.button("Set override").click();
-  await assertRefused({ Tenant: "acme ", Deliveries: "5", Window: "60" }, "Save", "needs a unit");
-  await assertRefused({ Window: "0" }, "Save", /“Window”.* 1 ms or more/);
-  await assertRefused({ Deliveries: "-5", Window: "60s" }, "Save", /“Deliveries”.* 1 or more/);
+  await assertRefused(
+    { Tenant: "acme ", Deliveries: "5", Window: "60" },
+    "Preview",
+    "needs a unit",
+  );
+  await assertRefused({ Window: "0" }, "Preview", /“Window”.* 1 ms or more/);
+  await assertRefused({ Deliveries: "-5", Window: "60s" }, "Preview", /“Deliveries”.* 1 or more/);
   await ui.fill({ Deliveries: "5" });
+  await ui.button("Preview").click();
   await submit("Save");
   await page.getByRole("row", { name: "acme 5 per minute" }).waitFor();
 });

@@ -130,3 +130,13 @@ pub struct Loss {
     /// The loss in one sentence.
     pub description: String,
 }
+
+impl Loss {
+    /// The `key` of a lowered limit that counts cost, also if it is an override.
+    pub const COST_LIMIT_KEY: &str = "throttles";
+
+    /// A lowered cost limit needs one even if the jobs are kept, because they no longer run.
+    pub fn needs_confirmation(&self) -> bool {
+        self.discarded > 0 || self.key == Self::COST_LIMIT_KEY
+    }
+}

@@ -97,7 +97,7 @@ string_enum! {
     SettingSource { Default, Queue, Policy, OperatorPolicy }
 }
 
-/// `POST .../queues/{name}/settings/dry-run`.
+/// `POST .../queues/{name}/settings/dry-run` and `POST .../throttles/{name}/limits/dry-run`.
 #[cfg(feature = "server")]
 #[derive(Debug, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default)]

@@ -4807,6 +4807,63 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/tanda/throttles/{name}/limits/dry-run": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: {
+            parameters: {
+                query?: {
+                    vhost?: string;
+                };
+                header?: never;
+                path: {
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: {
+                content: {
+                    "application/json": {
+                        bucket?: string[];
+                        counts?: (("deliveries" | "cost") | string) | null;
+                        limits: {
+                            max_deliveries?: number;
+                            window_ms?: number;
+                        }[];
+                    };
+                };
+            };
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["SettingsDryRun"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/tanda/vhosts/{vhost}/access/{name}": {
         parameters: {
             query?: never;

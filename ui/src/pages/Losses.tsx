@@ -1,4 +1,4 @@
-// The stored messages that a change of settings, policies or definitions would remove.
+// The stored messages that a change of settings, policies, overrides or definitions would remove.
 
 import type { Schemas } from "../api/client";
 import { Notice } from "../components/status";

@@ -1,13 +1,14 @@
 // The limits that single buckets have instead of those of queues and policies.
 
 import { type Schemas, send } from "../api/client";
-import { Action } from "../components/dialog";
 import { Input } from "../components/fields";
 import type { Values } from "../components/form";
 import { ThrottleLink } from "../components/links";
+import { type Plan, PlannedAction } from "../components/PlannedAction";
 import { Empty } from "../components/status";
 import { Table } from "../components/Table";
 import { account } from "../state/session";
+import { Losses } from "./Losses";
 import { readLimit } from "./queue/throttleValues";
 import { keyText, limitText } from "./Throttles";
 
@@ -15,9 +16,23 @@ type Override = Schemas["ThrottleOverride"];
 
 const bucketText = ({ bucket }: Override) => bucket.join(", ") || "all jobs";
 
-function save({ vhost, throttle: name, bucket, limits }: Override) {
+async function plan({ vhost, throttle: name, bucket, limits }: Override): Promise<Plan> {
   const request = { body: { bucket, limits }, query: { vhost: vhost ?? undefined } };
-  return send("put", "/api/tanda/throttles/{name}/limits", { name }, request);
+  const dryRun = "/api/tanda/throttles/{name}/limits/dry-run";
+  const { losses } = await send("post", dryRun, { name }, request);
+  const run = async () => {
+    const saved = await send("put", "/api/tanda/throttles/{name}/limits", { name }, request);
+    if (limits.length === 0) return "The override was removed.";
+    const others = saved.consumer_limits.map(limitText).join(" and ");
+    return `The override was saved.${others && ` Consumers still limit the bucket to ${others}.`}`;
+  };
+  const effects = (
+    <>
+      {limits.length === 0 && <p>The declared limits apply to the bucket at once.</p>}
+      <Losses losses={losses} />
+    </>
+  );
+  return { effects, run, danger: losses.length > 0 };
 }
 
 export function OverrideTable({ rows, hasThrottle }: { rows: Override[]; hasThrottle?: boolean }) {
@@ -40,28 +55,24 @@ export function OverrideTable({ rows, hasThrottle }: { rows: Override[]; hasThro
 }
 
 function Remove({ of }: { of: Override }) {
-  const run = async () => {
-    await save({ ...of, limits: [] });
-    return "The override was removed.";
-  };
-  return (
-    <Action label="Remove" title={`Remove the override of ${bucketText(of)}?`} run={run}>
-      <p>The declared limits apply to the bucket at once.</p>
-    </Action>
-  );
+  const title = `Remove the override of ${bucketText(of)}?`;
+  return <PlannedAction label="Remove" title={title} plan={() => plan({ ...of, limits: [] })} />;
 }
 
 export function SetOverride({ throttle }: { throttle: Schemas["ThrottleState"]["throttle"] }) {
   const { vhost, name, key, counts } = throttle;
-  const run = async (values: Values) => {
+  const preview = async (values: Values) => {
     const limit = readLimit(values, "limit", "window");
     const bucket = key.map((_, index) => values.text(`part-${index}`));
-    const saved = await save({ vhost, throttle: name, bucket, limits: [limit] });
-    const others = saved.consumer_limits.map(limitText).join(" and ");
-    return `The override was saved.${others && ` Consumers still limit the bucket to ${others}.`}`;
+    return plan({ vhost, throttle: name, bucket, limits: [limit] });
   };
   return (
-    <Action label="Set override" title="Override the limits of a bucket" submit="Save" run={run}>
+    <PlannedAction
+      label="Set override"
+      title="Override the limits of a bucket"
+      submit="Save"
+      plan={preview}
+    >
       {key.map((part, index) => (
         <Input
           key={index}
@@ -73,6 +84,6 @@ export function SetOverride({ throttle }: { throttle: Schemas["ThrottleState"]["
       <Input name="limit" label={counts === "cost" ? "Total cost" : "Deliveries"} required />
       <Input name="window" label="Window" initial="1 min" required />
       <p class="muted">This replaces all limits that queues and policies give the bucket.</p>
-    </Action>
+    </PlannedAction>
   );
 }

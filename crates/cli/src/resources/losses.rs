@@ -1,4 +1,4 @@
-//! Reports the messages that a change of policies or settings would remove.
+//! Reports the messages that a change of policies, settings or overrides would remove.
 
 use hyper::{Method, StatusCode};
 use serde_json::Value;
@@ -67,7 +67,7 @@ impl Precheck<'_> {
 }
 
 fn warnings(found: &PolicyDryRun) -> Vec<String> {
-    let mut losses = found.losses.iter().filter(|it| it.discarded > 0);
+    let mut losses = found.losses.iter().filter(|it| it.needs_confirmation());
     let shown = losses.by_ref().take(WARNINGS_MAX);
     let mut warnings: Vec<_> = shown.map(|it| it.description.clone()).collect();
     if let more @ 1.. = losses.count() {

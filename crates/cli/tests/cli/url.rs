@@ -83,6 +83,7 @@ const IN_VHOST: &str = "\
     throttle list => api
     throttle show api => busy
     throttle bucket api
+    throttle limit api 5/1s --dry-run => nothing was changed
     throttle limit api 5/1s => 5 in 1s
     throttle overrides => api
     throttle limit api none

@@ -102,6 +102,10 @@ impl Definitions {
             .collect()
     }
 
+    pub(crate) fn throttle_overrides(&self) -> Vec<InVhost<ThrottleOverride>> {
+        self.overrides.iter().map(|it| it.value.clone()).collect()
+    }
+
     /// Gives a document that names no product the policy matching of this broker.
     pub(crate) fn for_broker(mut self, config: &Config) -> Self {
         if self.origin.is_unnamed && config.compatibility.behaviour().matches_policies_by_keys {

@@ -1,6 +1,7 @@
 //! Converts policies and operator policies from and to JSON.
 
 mod chain;
+pub(crate) mod cost_limits;
 mod forecast;
 pub(super) mod import;
 mod loss;

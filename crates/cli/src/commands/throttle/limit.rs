@@ -10,10 +10,14 @@ use tanda_api::{
 use super::check_keyed_by_tenant;
 use crate::{
     args::throttle::parse_limit,
-    connect::{Target, decode},
+    connect::{Target, decode, segment},
     failure::Failure,
+    input::ConfirmArgs,
     output::{Listing, Selection, cells, json_or_text},
-    resources::throttles::{bucket_values, limits_path, listed_limits, vhost_query},
+    resources::{
+        losses::{self, Precheck},
+        throttles::{bucket_values, limits_path, listed_limits, vhost_query},
+    },
     text::note,
 };
 
@@ -39,6 +43,11 @@ pub(crate) struct LimitArgs {
     /// What the limits count, if the throttle's declarations disagree on that
     #[arg(long, value_name = "UNIT", value_parser = ["deliveries", "cost"])]
     counts: Option<String>,
+    /// Report the jobs that a lower cost limit could dead-letter, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
 }
 
 pub(super) async fn set(mut args: LimitArgs, mut target: Target) -> Result<(), Failure> {
@@ -46,7 +55,8 @@ pub(super) async fn set(mut args: LimitArgs, mut target: Target) -> Result<(), F
         check_keyed_by_tenant(&args.name, target.clone()).await?;
         args.bucket = vec![tenant];
     }
-    let path = limits_path(&args.name, target.take_vhost().as_deref());
+    let vhost = target.take_vhost();
+    let path = limits_path(&args.name, vhost.as_deref());
     let body = json!(SetThrottleLimits {
         bucket: args.bucket,
         limits: args.limits.into(),
@@ -55,7 +65,24 @@ pub(super) async fn set(mut args: LimitArgs, mut target: Target) -> Result<(), F
             _ => ThrottleCounts::Deliveries,
         }),
     });
-    let response = target.http()?.put(&path, &body).await?;
+    let api = target.http()?;
+    let dry_run = format!(
+        "/api/tanda/throttles/{}/limits/dry-run{}",
+        segment(&args.name),
+        vhost_query(vhost.as_deref())
+    );
+    if args.dry_run {
+        let answer = api.ask(&dry_run, &body).await?;
+        return losses::report(&answer, &[], target.json);
+    }
+    let precheck = Precheck {
+        api: &api,
+        path: dry_run,
+        body: &body,
+        action: format!("change the limits of throttle {:?}", args.name),
+    };
+    precheck.confirm(args.confirm).await?;
+    let response = api.put(&path, &body).await?;
     let change: ThrottleLimitsChanged = decode(&response)?;
     let outcome = match (&*change.current.limits, &*change.previous_limits) {
         ([], []) => "had no override".to_owned(),

@@ -154,7 +154,7 @@ impl CatalogComparison<'_> {
         let differs = (self.difference).compare(Some(vhost), label, before.as_ref(), &fields(new));
         let outlook = self.outlooks.of(self.snapshot, vhost);
         if differs {
-            outlook.overrides.set(new);
+            outlook.set_override(new);
         }
         differs
     }

@@ -192,7 +192,7 @@ fn confirmation(report: &ApplyReport) -> Option<String> {
         .changes
         .iter()
         .filter(|it| it.action == ChangeAction::Delete);
-    let losses = report.losses.iter().filter(|it| it.discarded > 0);
+    let losses = report.losses.iter().filter(|it| it.needs_confirmation());
     let mut all: Vec<_> = deletions.map(|it| it.object.clone()).collect();
     all.extend(losses.map(|it| format!("{:?} {:?} {}", it.vhost, it.queue, it.key)));
     (!all.is_empty()).then(|| data_encoding::HEXLOWER.encode(&Sha256::digest(all.join("\n"))))

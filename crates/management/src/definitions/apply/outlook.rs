@@ -6,7 +6,7 @@ use tanda_api::policy::Loss;
 use tanda_engine::PolicyPreview;
 use tanda_model::{
     PolicyKind, VhostId, VhostInfo,
-    manage::policy::PolicyEntry,
+    manage::policy::{PolicyEntry, ThrottleOverride},
     settings::{QueueDefinition, QueueSettings},
 };
 use tanda_runtime::client::{ClientError, LocalClient};
@@ -18,7 +18,7 @@ use super::{
 use crate::{
     collections::CollectTree,
     definitions::{
-        policy::preview::VhostChange,
+        policy::preview::{OverridesChange, VhostChange},
         report::{Messages, quote},
     },
     settings::deduplication::DedupSettings,
@@ -39,7 +39,8 @@ pub(super) struct Outlook {
     policies_before: Vec<PolicyEntry>,
     policies_until_pruning: Vec<PolicyEntry>,
     pub(super) policies_after: Vec<PolicyEntry>,
-    pub(super) overrides: OverrideUnits,
+    overrides: OverrideUnits,
+    changed_overrides: OverridesChange,
     /// The final state, and then those that the virtual host passes on its way there.
     stages: Vec<VhostChange>,
 }
@@ -60,6 +61,7 @@ impl Outlooks {
                 policies_until_pruning: policies.to_vec(),
                 policies_after: policies.to_vec(),
                 overrides: OverrideUnits::of(snapshot.list(vhost, |it| &it.overrides)),
+                changed_overrides: OverridesChange::default(),
                 stages: Vec::new(),
             }
         })
@@ -92,6 +94,19 @@ impl Outlook {
 
     pub(super) fn prune_policy(&mut self, id: (PolicyKind, &str)) {
         self.policies_after.retain(|it| it.id() != id);
+    }
+
+    pub(super) fn set_override(&mut self, entry: &ThrottleOverride) {
+        self.overrides.set(entry);
+        self.changed_overrides.0.push(entry.clone());
+    }
+
+    pub(super) fn prune_override(&mut self, entry: &ThrottleOverride) {
+        self.overrides.prune(entry);
+        self.changed_overrides.0.push(ThrottleOverride {
+            limits: Vec::new(),
+            ..entry.clone()
+        });
     }
 
     /// The final settings of every queue. This blocks.
@@ -179,11 +194,11 @@ impl Outlook {
             name: self.name,
         };
         let mut all = Vec::new();
-        let mut discarding = BTreeSet::new();
+        let mut to_confirm = BTreeSet::new();
         for (index, stage) in self.stages.into_iter().enumerate() {
             for mut loss in stage.losses(client, &vhost).await? {
-                let is_new =
-                    loss.discarded > 0 && discarding.insert((loss.queue.clone(), loss.key.clone()));
+                let is_new = loss.needs_confirmation()
+                    && to_confirm.insert((loss.queue.clone(), loss.key.clone()));
                 if index == 0 {
                     all.push(loss);
                 } else if is_new {
@@ -193,6 +208,8 @@ impl Outlook {
                 }
             }
         }
+        let overrides = self.changed_overrides;
+        all.extend(overrides.losses(client, &vhost, &|_| true).await?);
         Ok(all)
     }
 }

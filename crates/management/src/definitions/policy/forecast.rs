@@ -10,6 +10,7 @@ use tanda_model::{
 };
 use tanda_runtime::client::{ClientError, LocalClient};
 
+use super::cost_limits::OverrideChange;
 use crate::{
     dead_letter_route::{Route, RouteFinder},
     settings,
@@ -52,6 +53,7 @@ pub(super) struct Forecast<'a> {
     pub(super) vhost: &'a VhostInfo,
     pub(super) is_visible: Visibility<'a>,
     pub(super) policies: PolicyPreview,
+    pub(super) overrides: Vec<OverrideChange>,
     queues: BTreeMap<String, Option<Arc<PlannedQueue>>>,
     routes: BTreeMap<Address, Arc<Route>>,
     arrivals: BTreeMap<String, Arrivals>,
@@ -76,6 +78,7 @@ impl<'a> Forecast<'a> {
             vhost,
             is_visible,
             policies,
+            overrides: Vec::new(),
             queues: BTreeMap::new(),
             routes: BTreeMap::new(),
             arrivals: BTreeMap::new(),

@@ -12,6 +12,7 @@ use tanda_text::{counted, durations, grouped};
 
 use super::{
     chain::{Chain, Exit, Fate},
+    cost_limits::LoweredLimit,
     forecast::{Forecast, PlannedQueue},
 };
 use crate::definitions::report::quote;
@@ -62,7 +63,32 @@ impl QueueChange<'_> {
             let loss = self.follow(forecast, self.other_target()).await?;
             losses.extend(loss.filter(|it| it.discarded > 0));
         }
+        losses.extend(self.cost_limit(forecast).await?);
         Ok(losses)
+    }
+
+    async fn cost_limit(&self, forecast: &mut Forecast<'_>) -> Result<Option<Loss>, ClientError> {
+        let lowered = LoweredLimit::of_settings(self.old, self.new)
+            .or_else(|| LoweredLimit::of_overrides(self.vhost, self.new, &forecast.overrides));
+        let cause = lowered.filter(|_| self.queue.held() > 0).map(|it| Cause {
+            key: Loss::COST_LIMIT_KEY,
+            exit: Exit::Rejected,
+            messages: self.queue.held(),
+            is_immediate: false,
+            text: format!(
+                "rejects those that cost more than {}, the new limit of {}",
+                grouped(it.cost_max),
+                quote(it.throttle)
+            ),
+        });
+        if self.new.has_dead_letter_target() {
+            return self.follow(forecast, cause).await;
+        }
+        let fate = Fate {
+            discarded: 0,
+            description: "they wait until the queue has a dead-letter target".to_owned(),
+        };
+        Ok(cause.map(|it| self.describe(&it, &fate)))
     }
 
     async fn follow(

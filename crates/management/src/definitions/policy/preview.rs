@@ -1,4 +1,5 @@
-//! Finds the objects that a change of policies or settings affects, and the messages it removes.
+//! Finds the objects that a change of policies, settings or overrides affects, and the messages it
+//! removes.
 
 use std::{collections::BTreeMap, slice};
 
@@ -7,17 +8,21 @@ use tanda_engine::PolicyPreview;
 use tanda_model::{
     ExchangeInfo, PolicyKind, QueueCounts, QueueInfo, QueueOrigin, TopologyError, VhostId,
     VhostInfo,
-    manage::{monitor::SampleQueue, policy::PolicyEntry},
+    manage::{
+        monitor::SampleQueue,
+        policy::{PolicyEntry, ThrottleOverride},
+    },
     settings::{QueueDefinition, QueueSettings, QueueType},
 };
 use tanda_runtime::client::{ClientError, LocalClient};
 use tokio::sync::{Mutex, MutexGuard};
 
 use super::{
+    cost_limits::{LoweredLimit, OverrideChange},
     forecast::{Forecast, Visibility},
     loss::QueueChange,
 };
-use crate::{blocking, collections::CollectTree, listing, settings};
+use crate::{blocking, collections::CollectTree, definitions::overrides, listing, settings};
 
 /// A change to the policies of one virtual host.
 pub(crate) enum Proposal {
@@ -241,6 +246,60 @@ impl VhostChange {
             }
         }
         Ok(losses)
+    }
+}
+
+/// New overrides of one virtual host. One without limits is a deletion.
+#[derive(Default)]
+pub(crate) struct OverridesChange(pub(crate) Vec<ThrottleOverride>);
+
+impl OverridesChange {
+    pub(crate) async fn losses(
+        self,
+        client: &LocalClient,
+        vhost: &VhostInfo,
+        is_visible: Visibility<'_>,
+    ) -> Result<Vec<Loss>, ClientError> {
+        let mut losses = Vec::new();
+        if self.0.is_empty() {
+            return Ok(losses);
+        }
+        let running = wait_for_turn(vhost.id).await;
+        let stored = listing::policies(&mut client.clone(), vhost.id).await?;
+        let compiled = blocking::run(move || (PolicyPreview::new(&stored), running));
+        // The broker has compiled the stored policies before.
+        let (Ok(policies), _running) = compiled.await? else {
+            return Ok(losses);
+        };
+        let mut forecast = Forecast::new(client, vhost, is_visible, policies);
+        let mut stored = overrides::list(client, Some(vhost.id), None).await?;
+        forecast.overrides = self.compare(&stored.remove(&vhost.id).unwrap_or_default());
+        let mut queues = listing::queues(client, vhost.id).await?;
+        queues.retain(|it| it.counts.depth + it.counts.in_flight > 0);
+        for queue in queues {
+            let name = &queue.name;
+            let Some(own) = settings::definition(&mut client.clone(), vhost.id, name).await? else {
+                continue;
+            };
+            let old = forecast.policies.settings(name, &own);
+            if LoweredLimit::of_overrides(&vhost.name, &old, &forecast.overrides).is_some() {
+                losses.extend(losses_of(&mut forecast, name, queue.counts, &old, &own).await?);
+            }
+        }
+        Ok(losses)
+    }
+
+    /// `stored` is sorted by throttle and bucket.
+    fn compare(self, stored: &[ThrottleOverride]) -> Vec<OverrideChange> {
+        let changes = self.0.into_iter().map(|new| {
+            let at = stored.binary_search_by_key(&(&new.throttle, &new.bucket), |it| {
+                (&it.throttle, &it.bucket)
+            });
+            let old = at.ok().and_then(|at| stored.get(at));
+            let old = old.cloned().unwrap_or_default();
+            OverrideChange { old, new }
+        });
+        changes.filter(|it| it.old != it.new).collect()
     }
 }
 

@@ -26,7 +26,9 @@ use crate::http::state::{Api, ApiState};
 use crate::{
     blocking,
     definitions::{
-        self, Broker, Definitions, Strictness, policy::preview::Proposal, queue_warnings,
+        self, Broker, Definitions, Strictness,
+        policy::preview::{OverridesChange, Proposal},
+        queue_warnings,
     },
 };
 
@@ -136,6 +138,7 @@ async fn dry_run(
     let vhost = find_vhost(&state, vhost).await?.map(|it| it.name);
     let body = BufferedBody::read(request, &state, DOCUMENT_BYTES_MAX).await?;
     let document = read(&state, &body, vhost, Strictness::Lenient).await?;
+    let mut overrides = document.throttle_overrides();
     let running = RUNNING.lock().await;
     let current =
         definitions::export(&state.client, &state.authenticator.newest(), &state.config).await?;
@@ -164,6 +167,9 @@ async fn dry_run(
                 .await?;
             losses.extend(found.map_err(|error| bad(error.text))?.losses);
         }
+        let own = overrides.extract_if(.., |it| it.0 == vhost.name);
+        let change = OverridesChange(own.map(|it| it.1).collect());
+        losses.extend(change.losses(&client, &vhost, &|_| true).await?);
     }
     Ok(respond(
         ImportReport {

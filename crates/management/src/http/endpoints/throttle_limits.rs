@@ -1,13 +1,15 @@
 //! Sets and lists the overrides of throttles.
 
 use axum::{
+    body::Bytes,
     extract::{Path, RawQuery},
     http::StatusCode,
 };
 use tanda_api::event::{Event, EventChange, EventKind};
+use tanda_api::settings::SettingsDryRun;
 use tanda_api::throttle::{SetThrottleLimits, ThrottleLimitsChanged, ThrottleOverrideList};
 use tanda_model::{
-    Permission as Granted, ThrottleLimit, ThrottleName, ThrottleSummary,
+    Permission as Granted, ThrottleLimit, ThrottleName, ThrottleSummary, VhostInfo,
     manage::policy::{SetThrottleOverride, ThrottleOverride},
 };
 use tanda_runtime::client::ThrottleQueues;
@@ -15,17 +17,19 @@ use tanda_session::{Permits, login::Permission};
 use tanda_text::{counted, durations};
 
 use crate::definitions::overrides::{self, limit_json};
+use crate::definitions::policy::{cost_limits::counts_shared_cost, preview::OverridesChange};
 use crate::http::auth::{
     AuthContext,
     scope::{HttpIdentity, audit_name},
 };
 use crate::http::buffered_body::BufferedBody;
+use crate::http::principal::sees_all_queues;
 use crate::http::protocol::{
     Answer, Json, Parameter, Problem, Query, bad, no_vhost, object, refused,
 };
 use crate::http::queries::vhosts;
 use crate::http::route_table::Routes;
-use crate::http::state::Api;
+use crate::http::state::{Api, ApiState};
 use crate::http::views::overrides::{Usage, VhostOverrides};
 
 const VHOST: Parameter = ("vhost", "The virtual host; by default, that of the caller");
@@ -45,6 +49,14 @@ pub(super) fn routes(routes: &mut Routes) {
             "/api/tanda/throttles/{name}/limits",
             "Override or restore the limits of a bucket",
             set,
+        )
+        .query(&[VHOST])
+        .body::<SetThrottleLimits>();
+    routes
+        .post(
+            "/api/tanda/throttles/{name}/limits/dry-run",
+            "Try changing the limits of a bucket",
+            dry_run,
         )
         .query(&[VHOST])
         .body::<SetThrottleLimits>();
@@ -76,21 +88,11 @@ async fn set(
 ) -> Answer<ThrottleLimitsChanged> {
     let query = Query::read_strictly(query.0.as_deref(), &[VHOST])?;
     let name = query.text("vhost").unwrap_or_else(|| auth.default_vhost());
-    let may_set = auth.principal.can_set_policies(Some(name))
-        && (!state.config.throttles_require_permission || may_name(&auth, name, &throttle));
-    auth.check(may_set, ACTION, &audit_name(name, &throttle))?;
-    let mut entry = overrides::parse(name, &throttle, object(&body)?).map_err(bad)?;
-    let vhost = VhostOverrides {
-        client: &state.client,
-        id: vhosts::id_of(&state, name).await?,
-        name,
-    };
-    check_queues(&auth, vhost, &throttle).await?;
-    let target = match entry.limits.is_empty() {
-        true => None,
-        false => Some(find_target(vhost, &entry).await?),
-    };
-    entry.counts = target.as_ref().map(|it| it.counts);
+    let Change {
+        vhost,
+        entry,
+        target,
+    } = Change::read(&state, &auth, name, &throttle, &body).await?;
     let request = SetThrottleOverride {
         vhost: vhost.id,
         entry: entry.clone(),
@@ -126,6 +128,76 @@ async fn set(
         consumer_limits: others.keys().map(limit_json).collect(),
         dropped_limits: dropped,
     }))
+}
+
+async fn dry_run(
+    state: Api,
+    auth: AuthContext,
+    Path(throttle): Path<String>,
+    query: RawQuery,
+    body: BufferedBody,
+) -> Answer<SettingsDryRun> {
+    let query = Query::read_strictly(query.0.as_deref(), &[VHOST])?;
+    let name = query.text("vhost").unwrap_or_else(|| auth.default_vhost());
+    let Change { vhost, entry, .. } = Change::read(&state, &auth, name, &throttle, &body).await?;
+    let declared = vhost.declared(&throttle).await?;
+    // The search visits every queue that has jobs, which most throttles do not need.
+    if !declared
+        .iter()
+        .any(|it| counts_shared_cost(it.counts, &it.key))
+    {
+        return Ok(Json(SettingsDryRun::default()));
+    }
+    let principal = &auth.principal;
+    let is_visible =
+        |queue: &str| sees_all_queues(principal) || principal.has_any_permission(name, queue);
+    let info = VhostInfo {
+        id: vhost.id,
+        name: name.to_owned(),
+    };
+    let change = OverridesChange(vec![entry]);
+    let mut losses = change.losses(vhost.client, &info, &is_visible).await?;
+    losses.retain(|it| is_visible(&it.queue));
+    Ok(Json(SettingsDryRun { losses }))
+}
+
+/// A valid and permitted request to set or delete an override.
+struct Change<'a> {
+    vhost: VhostOverrides<'a>,
+    entry: ThrottleOverride,
+    /// `None` for a deletion.
+    target: Option<ThrottleSummary>,
+}
+
+impl<'a> Change<'a> {
+    async fn read(
+        state: &'a ApiState,
+        auth: &AuthContext,
+        name: &'a str,
+        throttle: &str,
+        body: &Bytes,
+    ) -> Result<Self, Problem> {
+        let may_set = auth.principal.can_set_policies(Some(name))
+            && (!state.config.throttles_require_permission || may_name(auth, name, throttle));
+        auth.check(may_set, ACTION, &audit_name(name, throttle))?;
+        let mut entry = overrides::parse(name, throttle, object(body)?).map_err(bad)?;
+        let vhost = VhostOverrides {
+            client: &state.client,
+            id: vhosts::id_of(state, name).await?,
+            name,
+        };
+        check_queues(auth, vhost, throttle).await?;
+        let target = match entry.limits.is_empty() {
+            true => None,
+            false => Some(find_target(vhost, &entry).await?),
+        };
+        entry.counts = target.as_ref().map(|it| it.counts);
+        Ok(Self {
+            vhost,
+            entry,
+            target,
+        })
+    }
 }
 
 fn event_of(vhost: &str, entry: &ThrottleOverride, previous: &[ThrottleLimit]) -> Event {

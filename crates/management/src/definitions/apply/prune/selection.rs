@@ -110,7 +110,7 @@ impl<'a> Selection<'a> {
                 outlook.prune_policy((kind, &name));
                 dry_run::finish(copy.ask(ClearPolicy { vhost, kind, name })).map_err(unanswered)?;
             } else if let Object::Override(it) = &candidate.object {
-                outlook.overrides.prune(it);
+                outlook.prune_override(it);
             }
         }
         let exchanges =
