@@ -31,9 +31,9 @@ class Deployment:
         self.run(self.export(), "--dry-run")
         return output
 
-    def unchanged(self, file: Json, *flags: str, status: int) -> str:
+    def unchanged(self, file: Json, *flags: str, status: int, verb: str = "apply") -> str:
         before = self.export()
-        output = self.run(file, *flags, status=status)
+        output = self.run(file, *flags, status=status, verb=verb)
         assert self.export() == before
         return output
 

@@ -79,9 +79,8 @@ def test_status_reports_each_fault_and_definitions_keep_the_unit(start_broker: S
     broker = start_broker("--attention-threshold=1s")
     with Clients(broker) as clients:
         for code, headers in [("missing", {}), ("invalid", {"n": -1}), ("oversized", {"n": 10})]:
-            broker.tanda(
-                "queue", "create", code, "--cost-header=n", f"--throttle={code}=9/1h;counts=cost"
-            )
+            throttle = f"--throttle={code}=9/1h;counts=cost;key=fairness-key"
+            broker.tanda("queue", "create", code, "--cost-header=n", throttle)
             clients.publish(code, "job", headers=headers)
             clients.get(code, auto_ack=True)
         clients.create("header_unset", {})

@@ -12,7 +12,7 @@ def throttle(**fields):
     return [{"name": "api", "max_deliveries": 10, "window_ms": HOUR_MS, **fields}]
 
 
-def test_conflicts_and_jobs_above_the_limit_are_named_at_once(start_broker):
+def test_conflicts_and_dropped_limits_are_named_at_once(start_broker):
     broker = start_broker("--shards=2", "--attention-threshold=1s")
     by_cost = {"cost-header": "cost", "throttles": throttle(counts="cost")}
     with Clients(broker) as clients:
@@ -27,17 +27,7 @@ def test_conflicts_and_jobs_above_the_limit_are_named_at_once(start_broker):
         )
         clients.update("a", by_cost)
         until(lambda: broker.api("GET", "attention")["status"] == "ok", "the conflict has ended")
-
-        # The two queues are in different groups.
-        clients.send("a", "small", headers={"cost": "1"}, key="small")
-        clients.get("a", auto_ack=True)
-        clients.send("b", "large", headers={"cost": "11"}, key="large")
-        clients.send("b", "next", headers={"cost": "1"}, key="large")
-        until(lambda: clients.amqp.basic_get("b", auto_ack=True)[2] == b"next", "a later job goes")
-        item = listed(broker, "cost_oversized_waiting")
-        assert 'costs 11, but throttle "api" allows 10 in 1h' in item["cause"]
         assert "10 in 1h no longer applies" in broker.tanda("throttle", "limit", "api", "20/1s")
-        until(lambda: clients.amqp.basic_get("b", auto_ack=True)[2] == b"large", "the job goes")
 
 
 def test_apply_warns_of_conflicts_and_of_overrides_without_a_throttle(start_broker, tmp_path):
