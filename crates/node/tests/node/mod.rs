@@ -24,3 +24,4 @@ mod returns;
 mod salvage;
 mod scripts;
 mod space;
+mod unreadable_pages;
