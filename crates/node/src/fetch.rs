@@ -26,7 +26,7 @@ use self::requests::Requests;
 use self::schedule::Account;
 use crate::NodeConfig;
 use crate::delivery::LogChunk;
-use crate::pages::PageFile;
+use crate::pages::{PageError, PageFile};
 use crate::shared_bodies::SharedBodies;
 
 /// The cache has half the size of the log's read cache, or this minimum.
@@ -60,6 +60,8 @@ pub(crate) struct Fetcher {
     shared_bodies: SharedBodies,
     hints_wanted_until: Option<Millis>,
     pub(crate) counts: ReadCounts,
+    /// Why the last blocking read of a page has failed. The engine learns only that it has.
+    pub(crate) page_error: Option<PageError>,
 }
 
 /// The waiters that can continue after a job.
@@ -78,6 +80,7 @@ impl Fetcher {
             shared_bodies: SharedBodies::default(),
             hints_wanted_until: None,
             counts: ReadCounts::default(),
+            page_error: None,
         }
     }
 
@@ -266,7 +269,8 @@ impl Fetcher {
     ) -> bool {
         let Some(result) = self.cache.read(pages.target(slot)) else {
             self.counts.blocking += 1;
-            return pages.read(slot, into).is_ok();
+            self.page_error = pages.read(slot, into).err();
+            return self.page_error.is_none();
         };
         into.clear();
         let read = result.map(|page| into.extend_from_slice(&page.bytes));

@@ -128,7 +128,7 @@ impl<D: Disk> Follower<D> {
                 .replicated_log()
                 .append_configuration(&configuration);
         }
-        Node::start(self.store, self.replica, self.config.memory_limit_bytes)
+        Node::start(self.store, self.replica, self.config.memory_limit_bytes).map_err(Into::into)
     }
 
     /// Whether the directory has the data of a single node.

@@ -54,6 +54,7 @@ mod salvage;
 mod scripts;
 mod shared_bodies;
 mod snapshot;
+mod start;
 mod stats;
 mod store;
 mod stream;

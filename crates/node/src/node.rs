@@ -4,8 +4,7 @@ use std::collections::VecDeque;
 
 use tanda_engine::{Engine, Journal, Replica};
 use tanda_model::{
-    ConnId, ConnRequest, Event, Millis, Output, PublishBatch, ReplayError, Request, SubRequest,
-    WallOffset,
+    ConnId, ConnRequest, Event, Millis, Output, PublishBatch, Request, SubRequest, WallOffset,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
@@ -22,6 +21,7 @@ use crate::reject::storage_failed;
 use crate::release::Releaser;
 use crate::returns::Withheld;
 use crate::scripts::HeldScripts;
+use crate::start::{StartError, start_engine};
 use crate::stats::Counters;
 use crate::{BackgroundJob, BackgroundOutcome, FetchOutcome, Store};
 
@@ -66,10 +66,9 @@ impl<D: Disk> Node<D> {
         mut store: Store<D>,
         replica: Replica,
         memory_limit_bytes: u64,
-    ) -> Result<Self, ReplayError> {
-        let now = store.engine_now();
+    ) -> Result<Self, StartError> {
         let mut node = Self {
-            engine: Engine::start(replica, now, &mut store.journal())?,
+            engine: start_engine(&mut store, replica)?,
             effects: EffectQueue::new(),
             outputs: Vec::new(),
             released: Vec::new(),

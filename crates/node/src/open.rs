@@ -16,6 +16,7 @@ use crate::replay_pages::ReplayPages;
 use crate::snapshot::files::{StoredSnapshot, scan};
 use crate::snapshot::reserve::SnapshotReserve;
 use crate::snapshot::{PublishedSnapshot, Schedule, Snapshots};
+use crate::start::StartError;
 use crate::store::Files;
 use crate::stream::{StreamError, StreamHeader};
 use crate::{Node, NodeConfig, OpenError, Store};
@@ -65,9 +66,12 @@ impl<D: Disk> Node<D> {
         }
         let at = recovered.progress.at;
         let started = Self::start(recovered.store, recovered.replica, memory_limit_bytes);
-        let mut node = started.map_err(|error| OpenError::Record {
-            at,
-            problem: error.problem,
+        let mut node = started.map_err(|error| match error {
+            StartError::Page(error) => page_unread(error),
+            StartError::State(error) => OpenError::Record {
+                at,
+                problem: error.problem,
+            },
         })?;
         node.store.record_found_snapshot(recovered.newest_named);
         Ok(node)
