@@ -1,9 +1,11 @@
-//! A delivery that is lost between the nodes returns when its worker subscribes again.
+//! A delivery that is lost between the nodes returns when its worker subscribes again, and one
+//! that a stopping worker leaves at its node returns to the next leader.
 
 use tanda_cluster::TrafficClass;
 use tanda_model::{
-    ConnId, DeliveryItem, Event, LeaseMode, LeaseOwner, QueueEvent, ReceivedDelivery, ReplyTo,
-    Request, Resumption, SubId, SubRequest, SubscribeSpec, SubscriptionEnd,
+    ConnId, ConnRequest, DeliveryBatch, DeliveryItem, Event, LeaseMode, LeaseOwner, QueueEvent,
+    QueueRequest, ReceivedDelivery, ReplyTo, Request, Resumption, SettleBatch, SettleItem, SubId,
+    SubRequest, SubscribeSpec, SubscriptionEnd,
 };
 
 use crate::client::QUEUE;
@@ -75,6 +77,45 @@ fn a_lost_delivery_returns_after_a_move_a_failover_and_a_lost_session() {
         assert_eq!(Vec::from_iter(items.iter().map(|it| it.attempts)), [1]);
         assert_ne!(items[0].id, held[0].id);
     }
+}
+
+/// The worker stops with a delivery at its node, whose return reaches only the next leader.
+fn assert_return_uses_no_attempt(request: fn(ReplyTo, DeliveryBatch) -> Request) {
+    let changes: [fn(&mut Net); 2] = [|net| net.move_queue(QUEUE, 0), |net| net.crash(1)];
+    for change in changes {
+        let mut net = with_queue();
+        let conn = resume(&mut net, HOST, 1, &[]);
+        net.publish(0, 0..1);
+        let Event::Queue(_, QueueEvent::Delivery(batch)) = net.next_event(HOST, conn) else {
+            panic!("no delivery");
+        };
+        change(&mut net);
+        assert!(format!("{:?}", net.answer(HOST, conn)).contains("Interrupted"));
+        net.pass(1_500);
+
+        net.send(HOST, |reply| request(reply, batch));
+        net.pass(3_000);
+        let again = net.lease(0, 1_000).unwrap();
+        assert_eq!(again.items[0].attempts, 1);
+    }
+}
+
+#[test]
+fn a_delivery_to_a_cancelled_subscription_returns_after_a_move_and_a_failover() {
+    assert_return_uses_no_attempt(|reply, batch| {
+        let unsent = SettleBatch {
+            items: vec![SettleItem::unsent(&batch, &batch.items[0])],
+            ..SettleBatch::default()
+        };
+        Request::Queue(reply, QueueRequest::Settle(unsent))
+    });
+}
+
+#[test]
+fn a_delivery_to_a_closed_connection_returns_after_a_move_and_a_failover() {
+    assert_return_uses_no_attempt(|reply, batch| {
+        Request::Conn(reply.conn, ConnRequest::GotUndelivered(Box::new(batch)))
+    });
 }
 
 #[test]

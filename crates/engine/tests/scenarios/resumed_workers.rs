@@ -3,8 +3,9 @@
 use tanda_model::manage::messages::{Action, OnMessage, Selector};
 use tanda_model::manage::work::{QueueScope, SampleRunning};
 use tanda_model::{
-    Event, LeaseMode, LeaseOwner, QueueEvent, ReceivedDelivery, Request, Resumption, SettleItem,
-    SettleQueue, SettleResult, Settlement, SubId, SubRequest, SubscribeSpec, VhostId,
+    ConnRequest, DeliveryBatch, Event, LeaseMode, LeaseOwner, QueueEvent, ReceivedDelivery,
+    Request, Resumption, SettleItem, SettleQueue, SettleResult, Settlement, SubId, SubRequest,
+    SubscribeSpec, VhostId,
 };
 
 use crate::harness::{build, settle_batch};
@@ -177,6 +178,49 @@ fn a_repeated_settlement_does_not_settle_the_next_delivery() {
             assert_eq!(b.settle_named(next, attempt, Settlement::Ack), OK);
         }
     }
+}
+
+/// The worker stops with a delivery on its way, and the return of that arrives after an outage.
+fn assert_return_uses_no_attempt(send_return: fn(&mut Broker, SubId, DeliveryBatch)) {
+    for outage in OUTAGES {
+        let mut b = Broker::with(queue("jobs"));
+        b.send(&jobs(["a"]));
+        let stopped = b.resume(owner(1, 1), 1, &[]);
+        let batch = b.batches().remove(0);
+        outage(&mut b, stopped);
+        send_return(&mut b, stopped, batch);
+        b.resume(owner(2, 1), 1, &[]);
+        assert_eq!(b.got(), ["w2.1: a"]);
+    }
+}
+
+#[test]
+fn a_delivery_to_a_cancelled_subscription_returns_to_the_next_leader() {
+    assert_return_uses_no_attempt(|b, _, batch| {
+        let unsent = SettleItem::unsent(&batch, &batch.items[0]);
+        assert_eq!(b.settle("jobs", &[("a", unsent.settlement)]), [OK]);
+    });
+}
+
+#[test]
+fn a_delivery_to_a_closed_connection_returns_to_the_next_leader() {
+    assert_return_uses_no_attempt(|b, stopped, batch| {
+        let undo = ConnRequest::GotUndelivered(Box::new(batch));
+        b.handle(Request::Conn(stopped.conn, undo));
+        b.run();
+    });
+}
+
+#[test]
+fn a_late_return_does_not_end_the_next_delivery_under_a_delivery_limit() {
+    let mut b = Broker::with_settings("queue-type=quorum delivery-limit=1 durability=committed");
+    b.send(&jobs(["a"]));
+    b.resume(owner(1, 1), 1, &[]);
+    let batch = b.batches().remove(0);
+    let late = SettleItem::unsent(&batch, &batch.items[0]);
+    b.resume(owner(1, 2), 1, &[]);
+    b.restart(0);
+    assert_eq!(b.settle("jobs", &[("a", late.settlement)]), [NOT_LEASED]);
 }
 
 #[test]
