@@ -352,7 +352,7 @@ fn settled_lease(queue: &Queue, item: &SettleItem) -> Result<Lease, SettleError>
     lease
         .filter(|lease| {
             named.is_none_or(|(consumer, deliveries, redrives)| {
-                lease.is_delivery(&queue.state, consumer, deliveries, redrives)
+                lease.is_unsent_delivery(queue, consumer, deliveries, redrives)
             })
         })
         .ok_or(SettleError::MessageNotFound)

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::messages::EventKind;
 use tanda_model::{
     Event, Held, LeaseOwner, QueueEvent, ReceivedDelivery, Resumption, SettleItem, SettleQueue,
     Settlement, SubId, SubscribeError, SubscribeSpec, SubscriptionEnd,
@@ -15,6 +16,8 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::leases::Lease;
+use crate::leader::queue::leases::retry::RetryRules;
+use crate::leader::store::recorder::Recorder;
 use crate::record::POSITIONS_MAX;
 
 /// Starts the subscriptions that have a [`LeaseOwner`].
@@ -101,18 +104,39 @@ impl Resumptions<'_> {
         });
         let mut former: Vec<_> = former.collect();
         former.sort_unstable_by_key(|(lease, _)| queue.entries.at(lease.slot).position);
-        let unsent = former.iter().filter(|(_, is_held)| !is_held);
-        let unsent = unsent.map(|(lease, _)| SettleItem {
-            queue: SettleQueue::Id(queue.identity().id),
-            id: queue.entries.at(lease.slot).id,
-            // `Unsent` would count against a delivery limit.
-            settlement: Settlement::Release,
-        });
-        let unsent = unsent.collect();
-        for (lease, _) in former.into_iter().filter(|(_, is_held)| *is_held) {
-            self.adopt(index, consumer, lease);
+        let mut unsent = Vec::new();
+        for (lease, is_held) in former {
+            if is_held {
+                self.adopt(index, consumer, lease);
+            } else {
+                unsent.push(self.prepare_return(index, lease));
+            }
         }
         unsent
+    }
+
+    /// Counts the delivery unless that uses up a limit, because a node may still return it, and
+    /// that request must not match the next one.
+    fn prepare_return(&mut self, index: QueueIndex, lease: Lease) -> SettleItem {
+        let queue = self.core.store.queue(index);
+        let entry = queue.entries.at(lease.slot);
+        let mut item = SettleItem {
+            queue: SettleQueue::Id(queue.identity().id),
+            id: entry.id,
+            settlement: Settlement::Release,
+        };
+        if !RetryRules(queue).limits_deliveries() {
+            item.settlement = Settlement::Unsent {
+                consumer: lease.consumer,
+                deliveries: entry.deliveries,
+                redrives: entry.redrives.into(),
+            };
+            // `Unsent` adds nothing to the job's history.
+            let consumer = self.core.consumers.identify(lease.consumer);
+            let kind = EventKind::Returned;
+            Recorder::new(self.core, index).record_by(lease.slot, kind, consumer, &[]);
+        }
+        item
     }
 
     fn adopt(&mut self, index: QueueIndex, consumer: u32, lease: Lease) {

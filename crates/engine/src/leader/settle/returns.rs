@@ -334,7 +334,7 @@ impl Requeuer<'_> {
                 continue;
             };
             // The lease may have ended, and another begun, while the delivery waited.
-            if !lease.is_delivery(&queue.state, batch.consumer, item.deliveries, item.redrives) {
+            if !lease.is_unsent_delivery(queue, batch.consumer, item.deliveries, item.redrives) {
                 continue;
             }
             if let Some(it) = &mut queue.tenants {

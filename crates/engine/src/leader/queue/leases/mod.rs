@@ -10,6 +10,8 @@ use tanda_base::collections::{BATCH_RESERVE, ChunkedDeque, IncrementalMap, Shrin
 use tanda_model::{HeldLease, LeaseOwner, MessageId, Millis, SettleItem, SettleQueue};
 
 use self::owners::OwnerIndex;
+use self::retry::RetryRules;
+use super::Queue;
 use super::consumers::awaited::GRACE_MS;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Location, Slot};
@@ -66,6 +68,20 @@ impl Lease {
         let entry = state.entries.at(self.slot);
         (self.consumer == consumer || self.consumer == 0 && state.lease_owner(self.slot).is_none())
             && (entry.deliveries, u32::from(entry.redrives)) == (deliveries, redrives)
+    }
+
+    /// Whether a node that returns this delivery as unsent means this lease. If a resumption counts
+    /// unsent deliveries, no later one has the same counts, so they identify an inherited lease.
+    pub(crate) fn is_unsent_delivery(
+        &self,
+        queue: &Queue,
+        consumer: u64,
+        deliveries: u32,
+        redrives: u32,
+    ) -> bool {
+        let counts_suffice = self.consumer == 0 && !RetryRules(queue).limits_deliveries();
+        let consumer = if counts_suffice { 0 } else { consumer };
+        self.is_delivery(&queue.state, consumer, deliveries, redrives)
     }
 }
 

@@ -140,6 +140,12 @@ impl RetryRules<'_> {
         self.0.settings().max_attempts.is_some() || self.0.decides_failures()
     }
 
+    /// Whether a delivery that has not failed counts against `x-delivery-limit`.
+    pub(crate) fn limits_deliveries(&self) -> bool {
+        let settings = self.0.settings();
+        settings.delivery_limit.is_some() && !settings.counts_only_failures
+    }
+
     /// Whether requeueing would exceed `x-delivery-limit`. Unsent deliveries do not count.
     pub(crate) fn is_over_delivery_limit(&self, slot: Slot, cause: RequeueCause) -> bool {
         let (settings, entry) = (self.0.settings(), self.0.entries.at(slot));
