@@ -226,6 +226,8 @@ def interrupted_at(step, call):
             raise raised[0]
 
     steps, raised = itertools.count(), []
+    # A collection would run the finalizers of abandoned coroutines, which ignore errors.
+    gc.disable()
     try:
         sys.setprofile(count)
         call()
@@ -233,6 +235,8 @@ def interrupted_at(step, call):
     except TimeoutError as error:
         assert raised == [error]
         return True
+    finally:
+        gc.enable()
     assert not raised, f"the error of step {step} has not reached its thread"
     return False
 
