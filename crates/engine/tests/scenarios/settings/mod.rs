@@ -16,6 +16,7 @@ mod expires;
 mod floods;
 mod forget_keys;
 mod history;
+mod hung_jobs;
 mod import;
 mod job_batches;
 mod key_expiry;
