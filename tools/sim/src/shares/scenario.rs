@@ -237,6 +237,13 @@ impl TenantSpec {
         // A window grows with the sum of the weights and with the longest job, so most of a large
         // number of tenants have weight 1 and the longest jobs.
         let longest_ms = job_ms * random.one_of(&[1, 2, 8]);
+        // Under a throttle without a key, the shares of time are exact only for similar jobs.
+        let has_common_throttle = queue.throttle_limit(|it| it == ThrottleKey::None).is_some();
+        let divisor_max = if queue.shares_time && has_common_throttle {
+            3
+        } else {
+            40
+        };
         let draw = |number| {
             let is_varied = random.below(count) < 12;
             let weight = if is_varied {
@@ -245,7 +252,7 @@ impl TenantSpec {
                 1
             };
             let divisor = if is_varied {
-                random.one_of(&[1, 1, 1, 2, 3, 8, 40])
+                random.one_of(&[1, 1, 1, 2, 3, 8, 40]).min(divisor_max)
             } else {
                 1
             };

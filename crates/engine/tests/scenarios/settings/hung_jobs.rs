@@ -44,7 +44,7 @@ fn after_hung_jobs(throttle: &str, tenants: &[&str], has_backlog: bool) -> (Brok
 }
 
 #[test]
-fn a_tenant_waits_for_512_short_jobs_at_most_while_a_throttle_leaves_workers_free() {
+fn a_tenant_waits_for_32_short_jobs_at_most_while_a_throttle_leaves_workers_free() {
     for (throttle, tenants, has_backlog) in [
         ("calls:25/100", &["a"][..], true),
         ("calls:25/100", &["a", "c"][..], false),
@@ -65,7 +65,7 @@ fn a_tenant_waits_for_512_short_jobs_at_most_while_a_throttle_leaves_workers_fre
         // The limit applies once the first window is used up.
         let short_jobs = order.matches('b').count();
         assert!(
-            (480..600).contains(&short_jobs),
+            (30..70).contains(&short_jobs),
             "{throttle}, {tenants:?}: {short_jobs}"
         );
     }

@@ -99,6 +99,19 @@ impl Account {
         (self.estimate.jobs > 0).then(|| self.rounds_of(self.estimate.mean_us))
     }
 
+    /// The time of an average job, unless none has ended.
+    pub(super) fn job_ms(&self) -> Option<u64> {
+        (self.estimate.jobs > 0).then(|| self.estimate.mean_us.div_ceil(MS))
+    }
+
+    /// Drops what finished jobs have used beyond `round`.
+    pub(super) fn forgive_beyond(&mut self, round: u64) {
+        if self.round_with(0) > round {
+            self.base = round;
+            self.charged_us = 0;
+        }
+    }
+
     /// Drops the credit from before `round`.
     pub(super) fn advance_to(&mut self, now: Millis, round: u64) {
         let missed = round.saturating_sub(self.round(now));

@@ -8,6 +8,7 @@ mod accounts;
 pub(crate) mod ack_pattern;
 mod concurrency;
 pub(crate) mod cooldown;
+mod debt_limit;
 mod debts;
 mod ends;
 mod equal_jobs;
@@ -210,6 +211,12 @@ impl TenantGate<'_> {
             return;
         }
         self.catch_up(now);
+        if self.0.throttled.is_closed()
+            && self.0.consumers.turns.front(|_| true).is_some()
+            && let Some(ranking) = self.0.tenants.as_mut().and_then(|it| it.ranking.as_mut())
+        {
+            ranking.on_throttled(now);
+        }
         if self.0.keys.len() == 0
             && let Some(it) = &mut self.0.tenants
         {

@@ -3,9 +3,12 @@
 //! The tree has one entry for each round, so its depth does not grow with the lanes of a round.
 
 use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Included};
 
 use tanda_base::collections::SparseVec;
+use tanda_model::Millis;
 
+use super::accounts::Accounts;
 use crate::state::queue::entries::NIL;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,8 +55,22 @@ impl LaneOrder {
     }
 
     pub(super) fn lanes(&self) -> impl Iterator<Item = u32> {
+        self.lists.values().flat_map(|it| self.list_from(it.0))
+    }
+
+    /// The lanes in later rounds of the same tier and size class.
+    pub(super) fn lanes_after(&self, rank: Rank) -> impl Iterator<Item = u32> {
+        let last = Rank {
+            round: u64::MAX,
+            ..rank
+        };
+        let lists = self.lists.range((Excluded(rank), Included(last)));
+        lists.flat_map(|(_, list)| self.list_from(list.0))
+    }
+
+    fn list_from(&self, first: u32) -> impl Iterator<Item = u32> {
         let next = |lane: &u32| Some(self.links.get(*lane)?.next).filter(|it| *it != NIL);
-        (self.lists.values()).flat_map(move |it| core::iter::successors(Some(it.0), next))
+        core::iter::successors(Some(first), next)
     }
 
     pub(super) fn push(&mut self, lane: u32, rank: Rank) {
@@ -101,6 +118,14 @@ impl LaneOrder {
         if let Some(rank) = self.rank_of(lane).filter(|it| it.round != round) {
             self.remove(lane);
             self.push(lane, Rank { round, ..rank });
+        }
+    }
+
+    /// Moves the lanes of an account to its present round.
+    pub(super) fn rank_again(&mut self, now: Millis, accounts: &Accounts, account: u32) {
+        let round = accounts.at(account).round(now);
+        for lane in accounts.lanes_of(account) {
+            self.set_round(lane, round);
         }
     }
 

@@ -18,7 +18,7 @@ use super::order::{LaneOrder, Rank};
 use super::rules::RankRules;
 use super::tier::Tier;
 use super::worker::End;
-use super::{Delivered, find_sibling};
+use super::{Delivered, debt_limit, find_sibling};
 use crate::leader::queue::lanes::{Lane, LaneChanges, Lanes};
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Location, Slot};
@@ -357,12 +357,19 @@ impl Ranking {
             let account = self.accounts.at_mut(number);
             account.charge(account.estimate.us);
         }
-        self.rank_again(now, number);
+        self.order.rank_again(now, &self.accounts, number);
     }
 
     pub(super) fn on_lease_end(&mut self, slot: Slot, end: End) {
         if self.rules.shares_time {
             self.times.on_lease_end(slot, end);
+        }
+    }
+
+    /// Call while a throttle blocks the whole queue, although a consumer could take a job.
+    pub(super) fn on_throttled(&mut self, now: Millis) {
+        if self.rules.shares_time {
+            debt_limit::apply(now, &mut self.order, &mut self.accounts, &self.tiers);
         }
     }
 
@@ -384,15 +391,8 @@ impl Ranking {
             let rounds = account.rounds_of(us) / (u64::from(self.order.len()) + 1);
             tier.on_first_job_end(level, rounds);
         }
-        self.rank_again(now, job.account);
+        self.order.rank_again(now, &self.accounts, job.account);
         self.close_if_unused(now, job.account);
-    }
-
-    fn rank_again(&mut self, now: Millis, account: u32) {
-        let round = self.accounts.at(account).round(now);
-        for lane in self.accounts.lanes_of(account) {
-            self.order.set_round(lane, round);
-        }
     }
 
     fn close_if_unused(&mut self, now: Millis, account: u32) {
