@@ -1,5 +1,5 @@
 //! The cost of a job, and what the engine reports about costs
-//! ([ADR 44](../../../docs/development/adr/0044-costs.md)).
+//! (`docs/development/internals/throttles.md#costs`).
 
 use serde::{Deserialize, Serialize};
 

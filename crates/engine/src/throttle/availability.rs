@@ -1,16 +1,16 @@
 //! The part of a bucket's capacity that the queues of this group may use.
 
-use tanda_model::cluster::throttle::{NextJob, TenantCost};
+use tanda_model::cluster::throttle::NextJob;
 use tanda_model::ids::QueueIndex;
-use tanda_model::{GroupId, MessageId, Millis, ThrottleLimit};
+use tanda_model::{GroupId, MessageId, Millis};
 
 use super::capacity::Capacity;
 use super::entry::Throttle;
+use super::groups::lead::LeadCapacity;
+use super::groups::tokens::{Need, Tokens};
 use super::history::NextAvailable;
-use super::lead::LeadCapacity;
 use super::registry::Throttles;
 use super::tickets::{State, Ticket, Tickets};
-use super::tokens::{Need, Tokens};
 
 /// A ticket that fits reserves its amount for this many windows, and this much longer for reads,
 /// commits and calls.
@@ -132,29 +132,14 @@ impl<'a> Availability<'a> {
             .fold(0, u32::saturating_add)
     }
 
-    /// Whether a job that costs more than a limit has a ticket.
-    pub(crate) fn has_ticket_above_limit(self) -> bool {
-        (self.tickets().iter()).any(|it| it.job.cost > 1 && self.is_exceeded_by(it.job.cost))
-    }
-
     /// `None` if any token serves the next job.
     pub(crate) fn next_job(self) -> Option<NextJob> {
         let (ticket, amount) = self.first().filter(|(it, _)| {
             self.counts_cost() || it.job.holder.is_some() || it.state != State::Waiting
         })?;
-        let job = &ticket.job;
-        let is_above_limit = job.holder.as_ref().is_some_and(|it| it.is_above_limit);
         Some(NextJob {
             cost: amount,
             keeps_turn: !ticket.is_stalled,
-            is_mixed: false,
-            tenant: Some(TenantCost {
-                tenant: job.tenant,
-                cost: match is_above_limit && !self.is_exceeded_by(job.cost) {
-                    true => 0,
-                    false => job.cost,
-                },
-            }),
         })
     }
 
@@ -171,18 +156,12 @@ impl<'a> Availability<'a> {
         let own = self.throttles.buckets.at(self.bucket);
         let needs_tokens = throttle.owned_since().is_none();
         let amount = self.first().map_or(1, |it| it.1);
-        // An allotment must grow until the next ticket fits beside those that reserve its tokens.
-        let needed = self
-            .lead_capacity()
-            .map_or(amount, |_| amount.max(self.next_needed()));
         let is_wanted = self.renews_tokens() || self.next_needed() > 0;
         let inherited = tokens.inherited.get(&self.bucket).copied().unwrap_or(0);
         Some(Need {
-            throttle: own.throttle,
-            sole_limit: self.sole_limit().filter(|_| needs_tokens),
             cost: throttle.counts_cost().then_some(amount),
             has_waiters: is_wanted && throttle.subscribers > 0 && needs_tokens,
-            has_capacity: is_wanted && self.next_time(needed.into()) == NextAvailable::Now,
+            has_capacity: is_wanted && self.next_time(amount.into()) == NextAvailable::Now,
             has_unsent: own.history.reserved() > inherited,
         })
     }
@@ -242,11 +221,6 @@ impl<'a> Availability<'a> {
             .map_or(0, |it| it.amount_of(ticket.job.cost))
     }
 
-    fn is_exceeded_by(self, cost: u32) -> bool {
-        self.capacity()
-            .is_some_and(|it| it.exceeded_by(cost).is_some())
-    }
-
     fn wakes_singly(self) -> bool {
         self.counts_cost() || self.line().is_some_and(|it| it.is_shared)
     }
@@ -255,19 +229,11 @@ impl<'a> Availability<'a> {
         let tokens = self.throttles.tokens.as_deref()?;
         let throttle = self.throttles.of_bucket(self.bucket)?;
         let lacks_history = throttle.is_declared() && self.throttles.lacks_history(throttle);
-        (lacks_history && self.lead_capacity().is_none()).then_some(tokens)
+        lacks_history.then_some(tokens)
     }
 
     fn capacity(self) -> Option<Capacity<'a>> {
         Capacity::of_bucket(self.throttles, self.bucket)
-    }
-
-    /// The bucket's limit, if no other one counts its deliveries. An allotment needs that, because
-    /// the grantor does not learn how often its tokens are used. A part of a limit may be too small
-    /// for a job, so a bucket that counts cost has none.
-    pub(crate) fn sole_limit(self) -> Option<ThrottleLimit> {
-        let it = self.capacity().filter(|it| !it.throttle.counts_cost())?;
-        (it.limits().sole()).filter(|_| it.throttle.overlapping.is_empty())
     }
 
     pub(crate) fn counts_cost(self) -> bool {
@@ -276,7 +242,7 @@ impl<'a> Availability<'a> {
             .is_some_and(Throttle::counts_cost)
     }
 
-    /// `None` unless the bucket is owned or allotted, and its throttle is still declared.
+    /// `None` unless the bucket is owned, and its throttle is declared and overlaps no other.
     pub(super) fn lead_capacity(self) -> Option<LeadCapacity<'a>> {
         let Self {
             throttles,
@@ -284,16 +250,13 @@ impl<'a> Availability<'a> {
             now,
         } = self;
         let it = throttles.tokens.as_ref()?;
-        let throttle = throttles.of_bucket(bucket).filter(|it| it.is_declared())?;
-        let tokens = match throttle.owned_since() {
-            Some(_) => throttle.overlapping.is_empty().then_some(u64::MAX)?,
-            None => it.allotments.usable(now, bucket, self.sole_limit())?,
-        };
+        let throttle = throttles.of_bucket(bucket)?;
+        let is_alone = throttle.is_declared() && throttle.overlapping.is_empty();
+        let since = throttle.owned_since().filter(|_| is_alone)?;
         Some(LeadCapacity {
             history: &throttles.buckets.at(bucket).history,
             limits: throttles.limits_of(throttles.buckets.at(bucket).key()),
-            tokens,
-            since: throttle.owned_since().unwrap_or_default(),
+            since,
             now,
             lead_ms: it.lead.ms(),
         })

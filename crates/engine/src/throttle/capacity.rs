@@ -7,7 +7,7 @@
 
 use std::cmp::Reverse;
 
-use tanda_model::{Millis, ThrottleLimit};
+use tanda_model::{Millis, ThrottleLimit, ThrottleSpec};
 
 use super::buckets::BucketKey;
 use super::entry::{Scope, Throttle};
@@ -94,15 +94,31 @@ impl<'a> Capacity<'a> {
             .map_or(cost, |it| it.min(cost))
     }
 
-    /// If a job costs more than some limits, the one with the longest window.
-    pub(crate) fn exceeded_by(self, cost: u32) -> Option<ThrottleLimit> {
-        let limits = self.throttle.counts_cost().then(|| self.limits())?;
-        limits.exceeded_by(cost)
+    /// A limit that keeps a job of this cost out of a bucket that tenants share.
+    pub(crate) fn excluded_by(self, cost: u32) -> Option<ThrottleLimit> {
+        let limits = self
+            .throttle
+            .has_tenants_with_costs()
+            .then(|| self.limits())?;
+        // An override replaces the limits of all groups.
+        let tokens = self
+            .throttles
+            .tokens
+            .as_ref()
+            .filter(|_| !limits.is_overridden());
+        let foreign = tokens.and_then(|it| it.foreign_limits.get(&self.key.throttle));
+        exceeded(limits.iter().chain(foreign), cost)
     }
 
-    /// Whether a job of this cost must wait aside while other tenants use the bucket.
-    pub(crate) fn excludes(self, cost: u32) -> bool {
-        self.throttle.has_tenants_with_costs() && self.exceeded_by(cost).is_some()
+    /// Like [`Self::excluded_by`], for the limits of one declaration or for their override.
+    pub(crate) fn excluded_by_own(self, spec: &ThrottleSpec, cost: u32) -> Option<ThrottleLimit> {
+        let it = self.throttle;
+        let is_own = it.agrees_with(spec) && *it.name == spec.qualified_name(it.vhost);
+        let limits = (is_own && it.has_tenants_with_costs()).then(|| self.limits())?;
+        match limits.is_overridden() {
+            true => exceeded(limits.of_override.iter(), cost),
+            false => exceeded(spec.limits.iter(), cost),
+        }
     }
 
     fn allows(self, amount: u64, now: Millis) -> bool {
@@ -138,4 +154,11 @@ impl<'a> Capacity<'a> {
         let history = move |bucket| &self.throttles.buckets.at(bucket).history;
         self.own.into_iter().chain(self.overlapping().map(history))
     }
+}
+
+/// Of the limits below a cost, the one with the longest window.
+fn exceeded<'a>(all: impl Iterator<Item = &'a ThrottleLimit>, cost: u32) -> Option<ThrottleLimit> {
+    all.filter(|it| it.max_deliveries < cost.into())
+        .max()
+        .copied()
 }

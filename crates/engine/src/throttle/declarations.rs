@@ -127,7 +127,6 @@ impl RemoteDeclarations<'_> {
             }
             it.rules.withdraw(spec, replaceable, now);
         }
-        self.0.on_subscribers_changed(at);
-        self.0.drop_idle(at);
+        self.0.on_withdrawn(at);
     }
 }

@@ -80,23 +80,18 @@ impl History {
         now: Millis,
     ) -> NextAvailable {
         let limits = limits.iter();
-        let next = limits.map(|it| self.next_within(*it, it.max_deliveries, amount, now));
+        let next = limits.map(|it| self.next_within(*it, amount, now));
         next.max().unwrap_or(NextAvailable::Now)
     }
 
-    /// When `amount` fits into `max` of a limit. A greater amount needs an empty window.
+    /// When `amount` fits into a limit. A greater amount needs an empty window.
     pub(super) fn next_within(
         &self,
         limit: ThrottleLimit,
-        max: u64,
         amount: u64,
         now: Millis,
     ) -> NextAvailable {
-        self.next_below(limit, max - amount.min(max).saturating_sub(1), now)
-    }
-
-    /// When fewer than `max` count inside a limit's window. `max` must not exceed the limit.
-    pub(crate) fn next_below(&self, limit: ThrottleLimit, max: u64, now: Millis) -> NextAvailable {
+        let max = limit.max_deliveries - amount.min(limit.max_deliveries).saturating_sub(1);
         let Some(left) = max.checked_sub(self.reserved).filter(|left| *left > 0) else {
             return NextAvailable::OnRelease;
         };

@@ -9,10 +9,10 @@ use tanda_model::{GroupId, Lsn, Millis, QueueId};
 
 use super::buckets::BucketKey;
 use super::entry::Throttle;
+use super::groups::term::TERM_MS_MIN;
 use super::permits::{BucketAmount, Released};
 use super::registry::Throttles;
 use super::rules::Rules;
-use super::term::TERM_MS_MIN;
 use crate::record::definition::encode_key;
 use crate::record::{Kind, RecordWriter, begin, put_len, put_long, put_short, put_varint};
 

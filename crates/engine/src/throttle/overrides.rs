@@ -21,7 +21,7 @@ pub(crate) const WINDOWS_MAX: usize = 8;
 /// The limits that apply to one bucket. A limit can occur twice.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct BucketLimits<'a> {
-    of_override: &'a [ThrottleLimit],
+    pub(super) of_override: &'a [ThrottleLimit],
     declared: &'a [ThrottleLimit],
 }
 
@@ -39,18 +39,6 @@ impl<'a> BucketLimits<'a> {
 
     pub(crate) fn longest_ms(self) -> u64 {
         self.iter().map(|it| it.window_ms).max().unwrap_or(0)
-    }
-
-    /// Of the limits below a cost, the one with the longest window.
-    pub(crate) fn exceeded_by(self, cost: u32) -> Option<ThrottleLimit> {
-        let exceeded = self.iter().filter(|it| it.max_deliveries < cost.into());
-        exceeded.max().copied()
-    }
-
-    /// The limit, if there is exactly one.
-    pub(super) fn sole(self) -> Option<ThrottleLimit> {
-        let mut all = self.iter().copied();
-        all.next().filter(|first| all.all(|it| it == *first))
     }
 
     pub(crate) const fn is_overridden(self) -> bool {

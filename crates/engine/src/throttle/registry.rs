@@ -13,20 +13,16 @@ use tanda_model::{GroupId, KeyPart, Millis, ThrottleName, ThrottleSpec, Throttle
 use super::availability::Availability;
 use super::buckets::{BucketKey, Buckets};
 use super::declarations::Variants;
-use super::entry::{Ownership, Scope, Throttle};
+use super::entry::{Ownership, Throttle};
+use super::groups::lines::Lines;
+use super::groups::term::TERM_MS_MIN;
+use super::groups::tokens::Tokens;
 use super::history::History;
-use super::lines::Lines;
 use super::overrides::{BucketLimits, Overrides};
 use super::permits::Permits;
-use super::recent_tenants::RecentTenants;
 use super::reviews::Reviews;
 use super::rules::{Declarer, Rules};
-use super::term::TERM_MS_MIN;
 use super::tickets::Tickets;
-use super::tokens::Tokens;
-
-/// How often an idle bucket that remembers a refusal checks whether it is still needed.
-const REFUSED_CHECK_MS: u64 = 60_000;
 
 /// All throttles of the shard.
 #[derive(Debug)]
@@ -37,7 +33,6 @@ pub(crate) struct Throttles {
     by_name: BTreeMap<Arc<str>, Vec<u32>>,
     pub(crate) buckets: Buckets,
     pub(crate) reviews: Reviews,
-    pub(crate) recent_tenants: RecentTenants,
     pub(crate) permits: Permits,
     /// Only in a leader.
     pub(crate) overrides: Overrides,
@@ -49,6 +44,8 @@ pub(crate) struct Throttles {
     pub(crate) term_ms_max: u64,
     /// In the meta group: the throttles whose owner may no longer be their only user.
     pub(crate) redeclared: BTreeSet<u32>,
+    /// In the meta group: the data groups may have an outdated view of each other's declarations.
+    pub(crate) must_announce: bool,
     /// Only in the meta group.
     pub(crate) lines: Lines,
     /// Only in a data group.
@@ -63,13 +60,13 @@ impl Throttles {
             by_name: BTreeMap::new(),
             buckets: Buckets::new(hasher),
             reviews: Reviews::default(),
-            recent_tenants: RecentTenants::default(),
             permits: Permits::default(),
             overrides: Overrides::default(),
             recheck: VecDeque::new(),
             draining: Vec::new(),
             term_ms_max: TERM_MS_MIN,
             redeclared: BTreeSet::new(),
+            must_announce: false,
             lines: Lines::default(),
             tokens: None,
         }
@@ -187,13 +184,22 @@ impl Throttles {
             }
             it.rules.withdraw(spec, by.replaceable(spec), now);
         }
+        self.on_withdrawn(at);
+        Some(at)
+    }
+
+    pub(super) fn on_withdrawn(&mut self, at: u32) {
+        // A data group may hold jobs back for one of the withdrawn limits.
+        self.must_announce |= self.at(at).is_some_and(Throttle::has_tenants_with_costs);
         self.on_subscribers_changed(at);
         self.drop_idle(at);
-        Some(at)
     }
 
     /// Call after a change of a bucket's override. `name` is a qualified name.
     pub(crate) fn on_overridden(&mut self, name: &str, values: &[u8], now: Millis) {
+        if let Some(tokens) = &mut self.tokens {
+            tokens.forget_limits();
+        }
         for at in self.by_name.get(name).cloned().unwrap_or_default() {
             let kept = self.overrides.history_limits(name);
             if let Some(it) = self.at_mut(at) {
@@ -357,18 +363,9 @@ impl Throttles {
         if has_tokens || self.lines.has(bucket) {
             return;
         }
-        if let Some(until) = RecentTenants::groups_until(self, bucket).filter(|it| now < *it) {
-            return self.buckets.arm(bucket, Some(until));
-        }
         let Some(Some(it)) = self.slots.get_mut(throttle as usize) else {
             return;
         };
-        // Only this bucket has no wait list to keep it while a refused tenant waits for a worker.
-        if it.scope == Scope::Queue && it.is_declared() && self.recent_tenants.has_refusal(bucket) {
-            return self
-                .buckets
-                .arm(bucket, Some(now.after_ms(REFUSED_CHECK_MS)));
-        }
         if it.is_obsolete && !it.is_declared() && self.buckets.at(bucket).history.reserved() == 0 {
             self.buckets.change(bucket, |it| *it = History::default());
         }
@@ -379,7 +376,6 @@ impl Throttles {
                     .throttle_bytes
                     .remove(&it.vhost, it.memory_bytes());
             }
-            self.recent_tenants.on_bucket_removed(bucket);
             self.drop_idle(throttle);
         }
     }
@@ -459,13 +455,8 @@ impl Throttles {
             || self.next_time().is_some_and(|at| at <= now)
     }
 
-    /// The memory that stays while no job waits.
-    pub(crate) fn bucket_bytes(&self) -> usize {
-        self.buckets.memory_bytes() + self.recent_tenants.memory_bytes()
-    }
-
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.bucket_bytes()
+        self.buckets.memory_bytes()
             + self.buckets.ticket_bytes
             + self.permits.memory_bytes()
             + self.tokens.as_ref().map_or(0, |it| it.memory_bytes())

@@ -7,11 +7,11 @@ use tanda_model::{GroupId, KeyPart, Lsn, Millis, ReplayError, ThrottleLimit};
 
 use super::buckets::BucketKey;
 use super::entry::Ownership;
+use super::groups::history_transfer::HistoryTransfer;
+use super::groups::term::{TERM_MS_MAX, TERM_MS_MIN};
 use super::history::History;
 use super::permits::Released;
 use super::registry::Throttles;
-use super::term::{TERM_MS_MAX, TERM_MS_MIN};
-use super::transfer::HistoryTransfer;
 use crate::record::definition::decode_key;
 use crate::record::reader::{Header, Reader};
 use crate::throttle::values;

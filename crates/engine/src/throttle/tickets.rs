@@ -1,5 +1,5 @@
 //! The order in which a bucket serves the queues and jobs that it has refused
-//! ([ADR 49](../../../../docs/development/adr/0049-tickets.md)).
+//! (`docs/development/internals/throttles.md#tickets`).
 //!
 //! A job passes a bucket only if it fits beside the tickets that precede it. A ticket's tag never
 //! changes, and each delivery raises the level at which its queue's next ticket starts, so only
@@ -15,8 +15,6 @@ use tanda_model::{MessageId, Millis};
 pub(crate) struct Job {
     pub(crate) queue: QueueIndex,
     pub(crate) lane: u32,
-    /// See [`super::recent_tenants::tenant_hash`].
-    pub(crate) tenant: u32,
     /// 0 until the queue's next job is known.
     pub(crate) cost: u32,
     /// `None` in a *queue ticket*, which any job of the queue may use.
@@ -31,8 +29,6 @@ pub(crate) struct Holder {
     pub(crate) position: u64,
     /// The header that the cost was read from.
     pub(crate) header: Option<Arc<str>>,
-    /// The job exceeds a limit of a bucket that tenants share.
-    pub(crate) is_above_limit: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,7 +83,6 @@ impl Job {
         Self {
             queue,
             lane: NIL,
-            tenant: 0,
             cost: 0,
             holder: None,
         }

@@ -1,9 +1,8 @@
 //! Throttles that count cost, in the group that owns them and between groups.
 
-use tanda_model::manage::controls::{ControlChange, SetControl};
 use tanda_model::manage::settings::ChangeSettings;
-use tanda_model::settings::Changes;
-use tanda_model::{AdminCall, LeaseMode, QueueRequest, Request, SubId, SubRequest, VhostId};
+use tanda_model::settings::{Changes, Values};
+use tanda_model::{AdminCall, LeaseMode, QueueRequest, Request, SubRequest, VhostId};
 
 use super::network::Network;
 use super::throttles::{SUB, measure, network};
@@ -33,7 +32,10 @@ fn declare_on(net: &mut Network, queue: &str, throttles: &str) {
     let change = ChangeSettings {
         vhost: VhostId::DEFAULT,
         name: queue.to_owned(),
-        changes: Changes::parse(&settings).unwrap(),
+        changes: Changes::parse(&settings)
+            .unwrap()
+            .stored(&Values::default())
+            .unwrap(),
     };
     net.begin(net.home(queue), change.into_request());
 }
@@ -89,11 +91,11 @@ fn groups_share_the_cost_and_use_nine_tenths_of_the_limit() {
 
 #[test]
 fn costly_jobs_keep_their_turns_and_the_limit_holds_across_failovers() {
-    // The third group does not know the limit that its jobs exceed.
+    // The third group does not know the lower limit.
     let mut net = start(&[
         ("api:100/1000", 10),
         ("api:100/1000", 95),
-        ("api:900/1000", 300),
+        ("api:900/1000", 60),
     ]);
     for group in [0, 1, 2, 3, 0] {
         let sent = measure(&mut net, 12_345);
@@ -106,17 +108,18 @@ fn costly_jobs_keep_their_turns_and_the_limit_holds_across_failovers() {
             subscribe(&mut net, group);
         }
     }
-    check(&net, &[10, 95, 300], 100, 1_000);
+    check(&net, &[10, 95, 60], 100, 1_000);
 }
 
-/// Only the meta group knows that the other tenant uses the bucket, so each refusal takes a turn.
+/// Only the meta group knows the limit that they exceed.
 #[test]
 fn refused_jobs_above_the_limit_hold_back_neither_their_own_tenant_nor_another() {
     for throttle in ["api:100/300", "api:100/300:to"] {
         let mut net = network();
-        (1..=2).for_each(|group| declare(&mut net, group, throttle));
+        declare(&mut net, 1, throttle);
+        declare(&mut net, 2, &throttle.replace("100", "200"));
         publish(&mut net, 1, "user", &[15; 1_000]);
-        publish(&mut net, 2, "user", &[150; 100]);
+        publish(&mut net, 2, "user", &[150, 15].repeat(100));
         net.advance(500);
         (1..=2).for_each(|group| subscribe(&mut net, group));
         net.advance(2_000);
@@ -144,7 +147,8 @@ fn refused_jobs_above_the_limit_hold_back_neither_their_own_tenant_nor_another()
 fn a_busy_worker_reaches_the_job_behind_refused_ones() {
     for throttle in ["api:100/300", "api:100/300:to"] {
         let mut net = network();
-        (1..=2).for_each(|group| declare(&mut net, group, throttle));
+        declare(&mut net, 1, throttle);
+        declare(&mut net, 2, &throttle.replace("100", "200"));
         publish(&mut net, 1, "user", &[15; 2_000]);
         publish(&mut net, 2, "refused", &[150, 150, 150, 150, 1]);
         let other = Msg::to(QUEUES[2]).key("other").weight(3).header("to", "y");
@@ -190,9 +194,9 @@ fn two_buckets_that_other_groups_keep_busy_do_not_starve_a_job() {
     assert!(sums[0] >= 270 && sums[2] >= 270, "{sums:?}");
 }
 
-/// The group's allotment has one token, which `x` reserves while another group has its account.
+/// One job reserves the group's token while another group has its account.
 #[test]
-fn no_job_takes_the_only_allotted_token_from_a_job_that_has_reserved_it() {
+fn no_job_takes_the_only_token_from_a_job_that_has_reserved_it() {
     for (common_ms, own_ms) in [(1_000, 900), (1_000, 700), (2_000, 1_500)] {
         let common = format!("calls1:2/{common_ms}");
         let own = format!("calls2:1/{own_ms}:to");
@@ -213,137 +217,33 @@ fn no_job_takes_the_only_allotted_token_from_a_job_that_has_reserved_it() {
 }
 
 #[test]
-fn a_job_above_the_limit_waits_for_a_refused_group_that_asks_again_late() {
-    for late_ms in [1_000, 2_000] {
-        let mut net = network();
-        for (group, tenant, cost) in [(1, "user", 100), (3, "large", 100), (2, "large", 150)] {
-            declare(&mut net, group, "api:100/300");
-            publish(&mut net, group, tenant, &[cost; 100]);
-            subscribe(&mut net, group);
-            net.advance(1_000);
+fn a_job_waits_for_the_limit_of_another_group_until_that_is_raised() {
+    for (key, strict) in [("", "b"), (":to", "b"), ("", "meta")] {
+        // The change arrives before, during or after the job's ask.
+        for raised_ms in (0..300).step_by(10).chain([10_000]) {
+            let mut net = network();
+            net.create_in_meta_group("meta");
+            declare_on(&mut net, strict, &format!("api:100/1000{key}"));
+            declare(&mut net, 1, &format!("api:900/1000{key}"));
+            net.advance(500);
+            publish(&mut net, 1, "large", &[300]);
+            subscribe(&mut net, 1);
+            assert_eq!(measure(&mut net, raised_ms).len(), 0);
+            declare_on(&mut net, strict, &format!("api:300/1000{key}"));
+            let sent = measure(&mut net, 2_000);
+            assert_eq!(sent.len(), 1, "{key} {strict} {raised_ms}");
         }
-        for group in [1, 3] {
-            while net.deliveries.last().is_none_or(|it| it.group != group) {
-                net.advance(10);
-            }
-        }
-        net.advance(100);
-        net.extra_commit_ms[1] = late_ms;
-        let sent = measure(&mut net, late_ms + 500);
-        assert!(sent.iter().all(|it| it.group != 2), "{late_ms}: {sent:?}");
     }
 }
 
 #[test]
-fn a_job_above_the_limit_does_not_wait_for_a_group_that_cannot_deliver() {
-    for (is_paused, ms) in [true, false]
-        .into_iter()
-        .flat_map(|it| [(it, 2_100), (it, 3_100)])
-    {
-        let mut net = network();
-        for (group, tenant, cost) in [(1, "user", 100), (3, "large", 10), (2, "large", 150)] {
-            declare(&mut net, group, "api:100/1000");
-            publish(&mut net, group, tenant, &[cost; 300]);
-            subscribe(&mut net, group);
-            net.advance(1_000);
-        }
-        net.advance(ms);
-        if is_paused {
-            let pause = SetControl {
-                vhost: VhostId::DEFAULT,
-                name: QUEUES[1].to_owned(),
-                key: None,
-                changes: vec![ControlChange::Pause(None)],
-            };
-            net.begin(1, pause.into_request());
-        } else {
-            let leave = SubRequest::Unsubscribe(tanda_model::Held::Requeue);
-            net.handle(1, Request::Sub(SUB, leave));
-        }
-        let sent = measure(&mut net, 10_000);
-        assert!(sent.iter().any(|it| it.group == 2), "{is_paused}, {ms}");
-    }
-}
-
-/// A group whose own deliveries have filled the window asks again just as that window ends.
-#[test]
-fn a_bucket_remembers_the_tenant_of_a_group_after_its_window_has_emptied() {
+fn a_job_goes_alone_if_another_group_has_a_lower_limit_for_its_tenant() {
     let mut net = network();
-    (1..=2).for_each(|group| declare(&mut net, group, "api:100/4000"));
-    publish(&mut net, 1, "user", &[100]);
+    declare(&mut net, 1, "api:900/1000:fairness-key");
+    declare(&mut net, 2, "api:100/1000:fairness-key");
     net.advance(500);
-    (1..=2).for_each(|group| subscribe(&mut net, group));
-    while measure(&mut net, 10).is_empty() {}
-    net.advance(5_000);
-    publish(&mut net, 2, "large", &[150]);
-    assert_eq!(measure(&mut net, 2_500).len(), 0);
-    assert_eq!(measure(&mut net, 3_000).len(), 1);
-}
-
-/// The open charges of its former leader keep the group from asking until they expire.
-#[test]
-fn a_job_above_the_limit_takes_no_window_of_a_group_with_a_new_leader() {
-    for restarted in [&[1][..], &[0, 1]] {
-        let mut net = network();
-        for (group, tenant, cost) in [(1, "user", 100), (2, "large", 150)] {
-            declare(&mut net, group, "api:100/300");
-            publish(&mut net, group, tenant, &[cost; 100]);
-        }
-        net.advance(500);
-        subscribe(&mut net, 1);
-        net.advance(1_000);
-        subscribe(&mut net, 2);
-        net.advance(1_000);
-        while measure(&mut net, 1).is_empty() {}
-        restarted.iter().for_each(|it| net.restart(*it));
-        subscribe(&mut net, 1);
-        let sent = measure(&mut net, 6_000);
-        assert!(
-            sent.len() > 5 && sent.iter().all(|it| it.group == 1),
-            "{restarted:?}: {sent:?}"
-        );
-    }
-}
-
-/// A group whose own delivery has filled the window asks again only after that window.
-#[test]
-fn a_job_above_the_limit_takes_no_window_after_such_a_job_of_a_tenant_that_uses_the_bucket() {
-    let mut net = network();
-    (1..=2).for_each(|group| declare(&mut net, group, "api:100/4000"));
-    publish(&mut net, 1, "user", &[100, 150, 100]);
-    publish(&mut net, 2, "large", &[150]);
-    net.advance(500);
+    publish(&mut net, 1, "large", &[300; 10]);
     subscribe(&mut net, 1);
-    net.advance(1_000);
-    subscribe(&mut net, 2);
-    while net.deliveries.len() < 2 {
-        net.advance(10);
-    }
-    net.advance(3_900);
-    net.extra_commit_ms[1] = 100;
-    net.advance(14_000);
-    let groups = Vec::from_iter(net.deliveries.iter().map(|it| it.group));
-    assert_eq!(groups, [1, 1, 1, 2]);
-}
-
-#[test]
-fn a_job_above_the_limit_takes_no_window_of_a_tenant_that_waits_behind_such_jobs_of_its_own() {
-    let mut net = network();
-    let names = (0..12).map(|it| format!("q{it}"));
-    let names = Vec::from_iter(names.filter(|it| net.create(it) == 1));
-    for ((token, name), cost) in (100..).zip(&names).zip([100, 150, 150, 150]) {
-        declare_on(&mut net, name, "api:100/2000");
-        publish_to(&mut net, name, "user", &[cost; 20]);
-        net.advance(500);
-        let spec = build::subscribe_spec(name, None, LeaseMode::Connection, Vec::new());
-        let sub = SubId { token, ..SUB };
-        net.handle(1, Request::Sub(sub, SubRequest::Subscribe(spec)));
-    }
-    declare(&mut net, 2, "api:100/2000");
-    publish(&mut net, 2, "large", &[150]);
-    net.advance(500);
-    subscribe(&mut net, 2);
-    let sent = measure(&mut net, 40_000);
-    assert!(sent.iter().any(|it| it.token == 103), "{sent:?}");
-    assert!(sent.iter().all(|it| it.group == 1), "{sent:?}");
+    assert_eq!(measure(&mut net, 15_000).len(), 10);
+    check(&net, &[300], 100, 1_000);
 }

@@ -168,7 +168,7 @@ fn an_undeclared_throttle_returns_to_the_meta_group() {
     assert_eq!(measure(&mut net, 2_000).len(), 1);
 }
 
-/// The queue's group is briefly the only user, so its allotment must end while its jobs wait.
+/// The queue's group is briefly the only user, so it may become the owner while its jobs wait.
 #[test]
 fn a_queue_continues_after_the_only_worker_of_another_has_restarted() {
     for absent_ms in (0..300).step_by(20) {

@@ -2,12 +2,11 @@
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng;
-use tanda_model::cluster::allotment::AllotmentAsk;
-use tanda_model::cluster::call::{CallKind, Return, ReturnKind};
-use tanda_model::cluster::throttle::{AllotmentRequest, Ask, GrantRequest, TokenRequest};
+use tanda_model::cluster::call::CallKind;
+use tanda_model::cluster::throttle::{GrantRequest, TokenRequest};
 use tanda_model::{
-    AdminReply, Call, EngineConfig, GroupId, GroupReply, GroupRequest, LeaseMode, Millis,
-    QueueRequest, Request, SubId, SubRequest, ThrottleSpec,
+    Call, EngineConfig, GroupId, GroupRequest, LeaseMode, Millis, QueueRequest, Request, SubId,
+    SubRequest, ThrottleSpec,
 };
 
 use super::network::{Delivery, Network};
@@ -65,14 +64,15 @@ pub(super) fn measure(net: &mut Network, ms: u64) -> Vec<Delivery> {
 #[test]
 fn a_throttle_reaches_nine_tenths_of_its_limit() {
     let cases = [
-        (10, 100, 1, 3_000),
-        (10, 100, 3, 5_000),
-        (1, 100, 2, 10_000),
-        (5, 1_000, 2, 20_000),
-        (2, 4_000, 1, 80_000),
+        (10, 100, 1, 3_000, 40),
+        (2, 4_000, 1, 80_000, 40),
+        (1, 1_000, 2, 20_000, 2),
+        (5, 1_000, 2, 20_000, 2),
+        (100, 1_000, 3, 10_000, 2),
     ];
-    for (max, window_ms, groups, ms) in cases {
+    for (max, window_ms, groups, ms, round_trip_ms) in cases {
         let (mut net, throttle) = (network(), per("api", max, window_ms));
+        net.round_trip_ms = round_trip_ms;
         let (allowed, warm_up_ms) = (max * ms / window_ms, 2_000 + 2 * window_ms);
         for group in 1..=groups {
             publish(&mut net, group, allowed + max * warm_up_ms / window_ms);
@@ -81,6 +81,7 @@ fn a_throttle_reaches_nine_tenths_of_its_limit() {
         net.advance(warm_up_ms);
         let sent = measure(&mut net, ms);
         let case = format!("{} of {allowed} in {groups} groups ", sent.len());
+        println!("{case}");
         assert!(sent.len() as u64 * 10 >= allowed * 9, "{case}");
         for group in 1..=groups {
             let own = sent.iter().filter(|it| it.group == group).count();
@@ -201,7 +202,7 @@ fn a_delivery_waits_if_its_commit_is_faster_than_the_earlier_ones() {
 }
 
 #[test]
-fn a_second_limit_ends_the_allotments_of_other_groups() {
+fn a_second_limit_applies_to_other_groups() {
     let (mut net, short) = (network(), per("api", 10, 100));
     publish(&mut net, 1, 400);
     [1, 3]
@@ -214,25 +215,6 @@ fn a_second_limit_ends_the_allotments_of_other_groups() {
     let sent = measure(&mut net, 6_000);
     assert!(sent.len() >= 30, "{}", sent.len());
     assert_within_limits(&sent, &both);
-}
-
-#[test]
-fn an_idle_group_returns_its_allotment_and_stops_renewing_it() {
-    let (mut net, throttle) = (network(), per("api", 10, 100));
-    publish(&mut net, 1, 100);
-    // The only group with a throttle would own it.
-    (1..=2).for_each(|it| subscribe(&mut net, it, &throttle));
-    net.advance(5_000);
-    let asks = |net: &Network| {
-        let calls = net.calls.iter();
-        calls
-            .filter(|(_, it)| matches!(it.0, CallKind::Allotments(_)))
-            .count()
-    };
-    let before = asks(&net);
-    net.advance(5_000);
-    assert!(before > 0 && net.deliveries.len() == 100);
-    assert_eq!(asks(&net), before);
 }
 
 #[test]
@@ -333,9 +315,10 @@ fn queues_in_different_groups_take_turns() {
 }
 
 #[test]
-fn an_allotment_gets_its_part_beside_a_busy_queue_of_the_meta_group() {
-    for (max, window_ms) in [(4, 2_000), (40, 1_000), (10, 300)] {
+fn a_data_group_gets_its_part_beside_a_busy_queue_of_the_meta_group() {
+    for (max, window_ms, round_trip_ms) in [(4, 2_000, 40), (40, 1_000, 40), (10, 300, 2)] {
         let mut net = network();
+        net.round_trip_ms = round_trip_ms;
         net.create_in_meta_group("meta");
         let throttle = per("api", max, window_ms);
         let messages = vec![Msg::to("meta"); 30 * usize::try_from(max).unwrap()];
@@ -356,60 +339,6 @@ fn an_allotment_gets_its_part_beside_a_busy_queue_of_the_meta_group() {
         }
         assert_within_limits(&net.deliveries, &throttle);
     }
-}
-
-/// The jobs of the rival arrive between two polls of the allotment, just as its tokens are free.
-#[test]
-fn an_allotment_without_a_token_goes_before_single_use_tokens() {
-    let mut net = network();
-    net.round_trip_ms = 0;
-    let throttle = by_header(per("api", 4, 1_000), "to");
-    (1..=2).for_each(|group| subscribe(&mut net, group, &throttle));
-    net.advance(2_000);
-    for _ in 0..4 {
-        publish(&mut net, 2, 1);
-        assert_eq!(measure(&mut net, 100).len(), 1);
-    }
-    let asks = net.calls.iter().filter_map(|(_, Call(call))| {
-        let CallKind::TenantGrants(request, _) = call else {
-            return None;
-        };
-        request.tokens.asks.first()
-    });
-    let ask = AllotmentAsk {
-        ask: Ask {
-            tokens: 1,
-            ..asks.last().unwrap().clone()
-        },
-        limit: throttle.limits[0],
-        held: None,
-    };
-    let poll = |net: &mut Network| {
-        let call = Call(CallKind::Allotments(AllotmentRequest {
-            group: GroupId(1),
-            asks: vec![(ask.clone(), 1)],
-            call_ms: 125,
-        }));
-        let reply = net.admin(0, GroupRequest::Call(call));
-        let AdminReply::Group(reply) = reply else {
-            panic!("{reply:?}")
-        };
-        let GroupReply::Return(Return(ReturnKind::Allotted(answers))) = *reply else {
-            panic!("{reply:?}")
-        };
-        answers[0].count
-    };
-    net.advance(550);
-    assert_eq!(poll(&mut net), 0);
-    net.advance(130);
-    let has_token = (0..4).any(|_| {
-        publish(&mut net, 2, 1);
-        net.advance(10);
-        let count = poll(&mut net);
-        net.advance(87);
-        count > 0
-    });
-    assert!(has_token);
 }
 
 /// A group that fills the window asks again only at its end, when the meta group has forgotten it.

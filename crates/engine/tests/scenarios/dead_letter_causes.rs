@@ -35,7 +35,7 @@ fn fail(b: &mut Broker, name: &str, text: &[u8]) {
     b.run();
 }
 
-fn cause(b: &mut Broker, name: &str) -> Option<DeadLetterCause> {
+pub(crate) fn cause(b: &mut Broker, name: &str) -> Option<DeadLetterCause> {
     let request = build::explain("jobs", Some(b.id(name)));
     match b.admin(request) {
         AdminReply::Explained(Ok(it)) => it.details.dead_letter.map(|(_, cause)| cause),

@@ -6,13 +6,13 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::allotment::Allotment;
+use crate::cluster::allotment::AllotmentRequest;
 use crate::cluster::catalog::{
     ByteLimit, CatalogChanges, SettingsReport, Shared, SharedConfig, Survey, config_bytes,
 };
 use crate::cluster::copy::{CopyChunk, CopyRequest};
 use crate::cluster::throttle::{
-    AllotmentRequest, Grant, GrantRequest, HistoryChunk, HistoryCursor, ThrottleId,
+    Grant, GrantRequest, HistoryChunk, HistoryCursor, TenantCost, ThrottleId,
 };
 use crate::dead_letter::letter::{Arrival, Letter, Message};
 use crate::dead_letter::relay::{LetterBatch, Outcome, RouteVersion};
@@ -70,40 +70,25 @@ pub enum CallKind {
     Allot(Retired),
     /// Retired.
     Grants(Retired),
-    /// To the meta group: asks for allotments.
+    /// Only a 0.1.6 node sends this.
     Allotments(AllotmentRequest),
     /// Like `RelayBatch`, unless a letter has a route that is newer than this version.
     RelayIfUnchanged(Box<LetterBatch<Letter>>, RouteVersion),
-    /// To the meta group: asks for tokens, with [`GrantRequest::tenants`].
-    TenantGrants(Box<GrantRequest>, Vec<super::throttle::TenantCost>),
-    /// Like `TenantGrants`, and adds [`GrantRequest::mixed`].
-    MixedGrants(
-        Box<GrantRequest>,
-        Vec<super::throttle::TenantCost>,
-        Vec<bool>,
-    ),
+    /// To the meta group: asks for tokens, with the cost of each job that an ask names.
+    TenantGrants(Box<GrantRequest>, Vec<TenantCost>),
+    /// Like `TenantGrants`. Only a 0.1.6 node sends this.
+    MixedGrants(Box<GrantRequest>, Vec<TenantCost>, Vec<bool>),
 }
 
 impl CallKind {
     /// The call that asks for tokens.
     pub fn of_grant_request(request: GrantRequest) -> Self {
-        let tenants = request.tenants();
-        let mixed = request.mixed();
-        match mixed.contains(&true) {
-            true => Self::MixedGrants(request.into(), tenants, mixed),
-            false => Self::TenantGrants(request.into(), tenants),
-        }
-    }
-
-    /// The inverse of [`Self::of_grant_request`].
-    pub fn into_grant_request(self) -> Option<GrantRequest> {
-        if let Self::MixedGrants(request, tenants, mixed) = self {
-            Some(request.with_tenants(&tenants).with_mixed(&mixed))
-        } else if let Self::TenantGrants(request, tenants) = self {
-            Some(request.with_tenants(&tenants))
-        } else {
-            None
-        }
+        let costs = request.jobs.iter().flatten().map(|it| TenantCost {
+            tenant: 0,
+            cost: it.cost,
+        });
+        let costs = costs.collect();
+        Self::TenantGrants(request.into(), costs)
     }
 }
 
@@ -191,8 +176,8 @@ pub enum ReturnKind {
     SourceDeleted(Vec<GroupId>),
     /// Whether [`CallKind::RenewLease`] was granted.
     Lease(bool),
-    /// One for each ask of [`CallKind::Allotments`].
-    Allotted(Vec<Allotment>),
+    /// Retired.
+    Allotted(Retired),
     /// [`CallKind::RelayIfUnchanged`] has stored nothing, and the routes have this version now.
     RoutesChanged(RouteVersion),
     /// One grant for each ask, whether the grantor lacks the group's declarations, and chunks of

@@ -3,8 +3,6 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::allotment::AllotmentAsk;
-
 use crate::{GroupId, KeyPart, ThrottleLimit, ThrottleSpec};
 
 /// A data group's exchange with the grantor of throttle tokens.
@@ -50,15 +48,15 @@ pub enum Grant {
         /// The time after which to ask again.
         ms: u64,
     },
-    /// Tokens that exceed a limit, so only one job may use them.
+    /// Tokens that exceed a limit of a tenant's own bucket, so only one job may use them.
     AboveLimit {
         /// As for `Tokens`.
         id: u64,
         /// The job's cost.
         count: u32,
     },
-    /// The job costs more than this limit, and other tenants use the bucket.
-    Busy(ThrottleLimit),
+    /// The job costs more than this limit of a bucket that tenants share.
+    Excluded(ThrottleLimit),
     /// The meta group has no memory for another bucket.
     OutOfBuckets,
 }
@@ -80,37 +78,6 @@ pub struct GrantRequest {
     pub replaceable: Vec<Vec<ThrottleLimit>>,
 }
 
-impl GrantRequest {
-    /// The [`NextJob::tenant`] of each job.
-    pub fn tenants(&self) -> Vec<TenantCost> {
-        let jobs = self.jobs.iter().flatten();
-        jobs.filter_map(|it| it.tenant).collect()
-    }
-
-    /// The inverse of [`Self::tenants`].
-    #[must_use]
-    pub fn with_tenants(mut self, tenants: &[TenantCost]) -> Self {
-        for (job, tenant) in self.jobs.iter_mut().flatten().zip(tenants) {
-            job.tenant = Some(*tenant);
-        }
-        self
-    }
-
-    /// The [`NextJob::is_mixed`] of each job.
-    pub fn mixed(&self) -> Vec<bool> {
-        self.jobs.iter().flatten().map(|it| it.is_mixed).collect()
-    }
-
-    /// The inverse of [`Self::mixed`].
-    #[must_use]
-    pub fn with_mixed(mut self, mixed: &[bool]) -> Self {
-        for (job, is_mixed) in self.jobs.iter_mut().flatten().zip(mixed) {
-            job.is_mixed = *is_mixed;
-        }
-        self
-    }
-}
-
 /// The job for which a group asks. Fewer tokens than its cost are of no use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NextJob {
@@ -118,34 +85,15 @@ pub struct NextJob {
     pub cost: u32,
     /// Nothing else holds the job back, so other groups wait for it.
     pub keeps_turn: bool,
-    /// Only [`super::call::CallKind::TenantGrants`] carries this.
-    #[serde(skip)]
-    pub tenant: Option<TenantCost>,
-    /// The job exceeds a limit, and jobs within the limits wait behind it. Only
-    /// [`super::call::CallKind::MixedGrants`] carries this.
-    #[serde(skip)]
-    pub is_mixed: bool,
 }
 
-/// Whose a job is, and what it costs.
+/// The cost of a [`NextJob`], as a 0.1.6 node needs it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantCost {
-    /// A hash of the job's fairness key.
+    /// A hash of the job's fairness key. Later releases send 0, which stands for several tenants.
     pub tenant: u32,
-    /// Unlike the tokens that the job needs, this can exceed every limit. It is 0 if the job
-    /// exceeds the limit of another bucket, and so does not count as a use of this one.
+    /// Unlike the tokens that the job needs, this can exceed every limit.
     pub cost: u32,
-}
-
-/// A request for allotments.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct AllotmentRequest {
-    /// The requesting group.
-    pub group: GroupId,
-    /// Each ask, and the number of queues that wait for its bucket.
-    pub asks: Vec<(AllotmentAsk, u32)>,
-    /// The recent duration of the group's calls.
-    pub call_ms: u64,
 }
 
 /// Identifies a throttle in every group.

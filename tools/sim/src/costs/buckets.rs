@@ -7,12 +7,9 @@ use tanda_model::{Millis, ThrottleLimit};
 
 use super::meter::Meter;
 use super::scenario::Scenario;
-use super::stream::{Bucket, StreamSpec, TENANTS};
+use super::stream::{Bucket, StreamSpec};
 use super::throttle::Throttle;
 use crate::failure::Check;
-
-/// A tenant uses a bucket for this many windows after a delivery that fits its limit.
-const USE_WINDOWS: u64 = 2;
 
 pub(super) struct Buckets {
     /// By queue.
@@ -20,10 +17,6 @@ pub(super) struct Buckets {
     pub(super) meters: BTreeMap<Bucket, Meter>,
     /// The limit of each bucket without its override.
     limits: BTreeMap<Bucket, ThrottleLimit>,
-    /// By bucket and tenant, the last delivery that has fitted the limit.
-    uses: BTreeMap<(Bucket, &'static str), Millis>,
-    /// The last job above each bucket's limit, with its tenant.
-    pub(super) above_limit: BTreeMap<Bucket, (Millis, &'static str)>,
 }
 
 impl Buckets {
@@ -34,13 +27,18 @@ impl Buckets {
             streams.map(|it| (it.bucket(throttle), throttle.limit))
         }));
         let queues = scenario.queues.iter();
-        let meter = |limit| Meter::new(limit, scenario.layout.nodes);
+        let meter = |bucket: Bucket, limit| {
+            let mut it = Meter::new(limit, scenario.layout.nodes);
+            it.is_shared = bucket.is_shared();
+            it
+        };
         Self {
             declared: queues.map(|it| (it.name, it.throttles.clone())).collect(),
-            meters: limits.iter().map(|it| (*it.0, meter(*it.1))).collect(),
+            meters: limits
+                .iter()
+                .map(|it| (*it.0, meter(*it.0, *it.1)))
+                .collect(),
             limits,
-            uses: BTreeMap::new(),
-            above_limit: BTreeMap::new(),
         }
     }
 
@@ -65,29 +63,17 @@ impl Buckets {
         cost.clamp(1, FAIRNESS_COST_MAX.into())
     }
 
-    /// The buckets whose limit is below a cost.
-    pub(super) fn exceeded(&self, stream: StreamSpec, cost: u64) -> impl Iterator<Item = Bucket> {
-        self.of(stream).filter(move |bucket| {
-            let meter = self.meters.get(bucket);
-            bucket.counts_cost && meter.is_some_and(|it| cost > it.limit.max_deliveries)
-        })
-    }
-
-    pub(super) fn has_other_tenant(&self, bucket: Bucket, tenant: &str, now: Millis) -> bool {
-        let window_ms = self.meters.get(&bucket).map_or(0, |it| it.limit.window_ms);
-        let others = TENANTS.into_iter().filter(|it| *it != tenant);
-        let mut uses = others.filter_map(|it| self.uses.get(&(bucket, it)));
-        uses.any(|at| at.until(now) < USE_WINDOWS * window_ms)
+    /// A job of the stream that costs more must be dead-lettered.
+    pub(super) fn cost_max(&self, stream: StreamSpec) -> u64 {
+        let shared = self
+            .of(stream)
+            .filter(|it| it.counts_cost && it.is_shared());
+        let limits = shared.filter_map(|it| Some(self.meters.get(&it)?.limit.max_deliveries));
+        limits.min().unwrap_or(u64::MAX)
     }
 
     pub(super) fn on_delivery(&mut self, at: Millis, stream: StreamSpec, cost: u64) -> Check {
-        let exceeded = Vec::from_iter(self.exceeded(stream, cost));
         for bucket in Vec::from_iter(self.of(stream)) {
-            if exceeded.contains(&bucket) {
-                self.above_limit.insert(bucket, (at, stream.tenant));
-            } else {
-                self.uses.insert((bucket, stream.tenant), at);
-            }
             if let Some(meter) = self.meters.get_mut(&bucket) {
                 meter.on_delivery(at, if bucket.counts_cost { cost } else { 1 })?;
             }

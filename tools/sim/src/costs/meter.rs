@@ -8,6 +8,8 @@ const NAME: &str = "no window exceeds its bucket's limit";
 
 pub(crate) struct Meter {
     pub(crate) limit: ThrottleLimit,
+    /// A job that costs more than the limit must not be delivered at all.
+    pub(super) is_shared: bool,
     /// How much longer one delivery can take than another to reach the client after it is sent.
     jitter_ms: u64,
     /// The earlier limits, each with the last time at which it may apply.
@@ -28,6 +30,7 @@ impl Meter {
     pub(crate) fn new(limit: ThrottleLimit, nodes: usize) -> Self {
         Self {
             limit,
+            is_shared: false,
             // The client's node can pass on another node's delivery in its next turn.
             jitter_ms: u64::from(nodes > 1),
             replaced: Vec::new(),
@@ -41,13 +44,16 @@ impl Meter {
         self.limit = limit;
     }
 
-    /// A job that costs more than the limit is charged the limit, so it needs an empty window.
+    /// A job above its tenant's own limit is charged that limit, so it needs an empty window.
     pub(crate) fn on_delivery(&mut self, at: Millis, cost: u64) -> Check {
         self.replaced.retain(|it| at <= it.1);
         let limits = || self.replaced.iter().map(|it| it.0).chain([self.limit]);
         // A group may have got the job's tokens before another group has used a raised limit.
-        let amount = limits().map(|it| it.max_deliveries).fold(cost, u64::min);
-        let fits = |it: ThrottleLimit| self.used(at, it.window_ms) + amount <= it.max_deliveries;
+        let caps = limits().filter(|_| !self.is_shared);
+        let amount = caps.map(|it| it.max_deliveries).fold(cost, u64::min);
+        let fits = |it: ThrottleLimit| {
+            self.used(at, it.window_ms).saturating_add(amount) <= it.max_deliveries
+        };
         ensure(cost == 0 || limits().any(fits), NAME, || {
             let used = self.used(at, self.limit.window_ms);
             format!(

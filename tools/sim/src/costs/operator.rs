@@ -172,8 +172,10 @@ impl Operator<'_, '_> {
         // Only the first node has a connection.
         if node == 0 {
             self.client.open_connection();
-            let mut queues = self.scenario.queue_names();
-            queues.try_for_each(|it| self.serve(it))?;
+            for queue in self.scenario.queue_names() {
+                self.serve(queue)?;
+                self.workers.take_dead_letters(self.client, queue)?;
+            }
         }
         Ok(())
     }

@@ -3,7 +3,6 @@
 use tanda_model::Millis;
 
 use super::meter::Meter;
-use super::scenario::Fairness;
 use super::stream::{Bucket, Costs, Stream, StreamSpec};
 use super::view::View;
 use super::wait::Wait;
@@ -12,8 +11,6 @@ use crate::failure::{Check, Violation, ensure};
 const WINDOWS_MIN: u64 = 5;
 /// The buckets must have reached their limits after this many windows.
 const WINDOWS_MAX: u64 = 100;
-/// After this many windows, every stream has had a turn at its bucket.
-const SETTLING_WINDOWS: u64 = 3;
 /// Besides reservations, a bucket may be unused for this many windows and this margin, while it
 /// empties for a job above the limit or another group has its tokens.
 const UNUSED_WINDOWS: u64 = 3;
@@ -27,7 +24,7 @@ pub(super) struct Phase {
     unreserved_at: Millis,
     /// The streams that are not held back.
     active: Vec<StreamSpec>,
-    /// Of each of those, the oldest job and the oldest that exceeds no limit.
+    /// Of each of those, the oldest job.
     waits: Vec<Wait>,
     has_used_limits: bool,
 }
@@ -51,17 +48,7 @@ impl Phase {
         let first = active
             .iter()
             .filter(|it| !phase.is_outranked(view, &it.spec));
-        let waits = first.flat_map(|it| {
-            let fits = |tag: &u64| {
-                view.buckets
-                    .exceeded(it.spec, it.cost(*tag))
-                    .next()
-                    .is_none()
-            };
-            let tags = it.backlog().next().into_iter();
-            tags.chain(it.backlog().find(fits))
-                .map(|tag| Wait::new(view, it, tag))
-        });
+        let waits = first.filter_map(|it| Some(Wait::new(view, it, it.backlog().next()?)));
         phase.waits = waits.collect();
         phase
     }
@@ -70,15 +57,13 @@ impl Phase {
     pub(super) fn has_passed(&mut self, view: View<'_>) -> Result<bool, Violation> {
         let windows = self.unreserved_at.until(view.now) / view.scenario.scale.window_ms;
         let mut has_passed = windows >= WINDOWS_MIN;
-        let fitting = Vec::from_iter(self.waits.iter().filter_map(|it| it.fitting_stream(view)));
         for wait in &mut self.waits {
-            has_passed &= wait.is_over(view, &fitting)?;
+            has_passed &= wait.is_over(view)?;
         }
         // With two throttles, either may keep the other from being used.
         if view.scenario.throttles.len() > 1 {
             return Ok(has_passed);
         }
-        self.check_above_limit(view)?;
         self.check_reservations(view)?;
         if windows >= WINDOWS_MAX && !self.has_used_limits {
             self.check_use(view)?;
@@ -98,26 +83,6 @@ impl Phase {
         all.filter(move |it| view.buckets.of(**it).any(|it| it == bucket))
     }
 
-    /// A job above the limit must not go while another tenant has a backlog of cheap jobs.
-    fn check_above_limit(&self, view: View<'_>) -> Check {
-        // Otherwise, something else may keep the cheap jobs from the bucket.
-        if view.scenario.fairness == Fairness::Time {
-            return Ok(());
-        }
-        let settled_at = (self.start).after_ms(SETTLING_WINDOWS * view.scenario.scale.window_ms);
-        let cheap = self.active.iter().filter(|it| it.costs == Costs::Cheap);
-        for stream in cheap.filter(|it| !view.is_busy(it) && !self.is_outranked(view, it)) {
-            let buckets = view.buckets.of(*stream);
-            let mut jobs = buckets.filter_map(|it| view.buckets.above_limit.get(&it));
-            let found = jobs.find(|(at, tenant)| *at > settled_at && *tenant != stream.tenant);
-            let name = "a job above the limit holds back no other tenant";
-            ensure(found.is_none(), name, || {
-                format!("{found:?} has taken a window of {stream:?}")
-            })?;
-        }
-        Ok(())
-    }
-
     /// Each queue without a free worker may stop a bucket for one reservation at a time.
     fn check_reservations(&self, view: View<'_>) -> Check {
         let queues = view.scenario.queues.iter();
@@ -125,7 +90,8 @@ impl Phase {
         let count = slow.count() as u64;
         for (bucket, meter) in view.buckets.meters.iter().filter(|_| count > 0) {
             let mut streams = self.streams_of(view, *bucket);
-            let idle = streams.find(|it| !view.is_busy(it) && it.costs != Costs::Mixed);
+            let idle =
+                streams.find(|it| !view.is_busy(it) && it.costs != Costs::Mixed && view.fits(it));
             let used_at = meter.last_charge_at().unwrap_or(self.start).max(self.start);
             let unused_ms = used_at.until(view.now);
             let unused_ms_max = count * meter.reservation_ms()
@@ -142,7 +108,9 @@ impl Phase {
     fn check_use(&self, view: View<'_>) -> Check {
         for (bucket, meter) in view.buckets.meters.iter().filter(|it| it.0.counts_cost) {
             // A busy queue may reserve a job's amount again after each of its deliveries.
-            if self.streams_of(view, *bucket).any(|it| view.is_busy(it)) {
+            if self.streams_of(view, *bucket).any(|it| view.is_busy(it))
+                || !self.streams_of(view, *bucket).any(|it| view.fits(it))
+            {
                 continue;
             }
             let streams = self.streams_of(view, *bucket);

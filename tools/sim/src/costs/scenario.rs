@@ -55,10 +55,6 @@ impl Scenario {
         self.queues.iter().find(|it| it.name == queue)?.pool
     }
 
-    pub(super) fn pools(&self) -> impl Iterator<Item = Pool> {
-        self.queues.iter().filter_map(|it| it.pool)
-    }
-
     /// Whether a queue declares only some of the throttles.
     pub(super) fn has_subsets(&self) -> bool {
         let mut queues = self.queues.iter();

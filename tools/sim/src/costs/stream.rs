@@ -49,15 +49,23 @@ pub(crate) enum Costs {
 
 pub(super) struct Stream {
     pub(super) spec: StreamSpec,
-    /// The tags of the jobs that have not been delivered.
+    /// The tags of the jobs that have been neither delivered nor dead-lettered.
     pub(super) waiting: BTreeSet<u64>,
     /// Those of them that a consumer on a crashed node has leased.
     pub(super) leased: BTreeSet<u64>,
     /// The cost of every job, by tag.
     pub(super) costs: BTreeMap<u64, u64>,
+    /// The lowest limit that a shared bucket of the stream has had.
+    pub(super) cost_max: u64,
     /// No job costs more than twice the limit.
     is_capped: bool,
     next_tag: u64,
+}
+
+impl Bucket {
+    pub(super) fn is_shared(self) -> bool {
+        !TENANTS.contains(&self.value)
+    }
 }
 
 impl StreamSpec {
@@ -105,6 +113,7 @@ impl Stream {
             waiting: BTreeSet::new(),
             leased: BTreeSet::new(),
             costs: BTreeMap::new(),
+            cost_max: u64::MAX,
             is_capped,
             next_tag: number * 1_000_000,
         }

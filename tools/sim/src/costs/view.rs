@@ -5,7 +5,7 @@ use tanda_model::Millis;
 use super::buckets::Buckets;
 use super::credit::Credit;
 use super::scenario::Scenario;
-use super::stream::{Bucket, Stream, StreamSpec};
+use super::stream::{Costs, Stream, StreamSpec};
 
 #[derive(Clone, Copy)]
 pub(super) struct View<'a> {
@@ -21,19 +21,10 @@ impl View<'_> {
         self.scenario.pool(stream.queue).is_some()
     }
 
-    /// Whether another tenant waits for the bucket behind a higher priority, and so gets no job.
-    pub(super) fn has_outranked_tenant(&self, bucket: Bucket, tenant: &str) -> bool {
-        let waiting = || {
-            self.streams
-                .iter()
-                .filter(|it| it.backlog().next().is_some())
-        };
-        waiting().map(|it| &it.spec).any(|low| {
-            low.tenant != tenant
-                && self.buckets.of(*low).any(|it| it == bucket)
-                && waiting()
-                    .any(|it| it.spec.priority > low.priority && self.are_rivals(low, &it.spec))
-        })
+    /// Whether no limit keeps most of a stream's jobs from their buckets.
+    pub(super) fn fits(&self, stream: &StreamSpec) -> bool {
+        stream.costs != Costs::Costly
+            || self.scenario.scale.max_deliveries <= self.buckets.cost_max(*stream)
     }
 
     /// Whether two streams of one queue need the same bucket or the same few workers.

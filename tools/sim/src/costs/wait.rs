@@ -21,12 +21,8 @@ pub(super) struct Wait {
     spec: StreamSpec,
     tag: u64,
     start: Millis,
-    /// Until this time, a job above a limit has waited for an earlier one or for another tenant.
-    first_since: Millis,
     bound_ms: u64,
     rivals: Vec<Rival>,
-    /// The stream's oldest job at the start.
-    oldest_tag: Option<u64>,
     is_excused: bool,
 }
 
@@ -49,64 +45,30 @@ impl Wait {
             spec,
             tag,
             start: view.now,
-            first_since: view.now,
             bound_ms: bound_ms(view, &spec),
             rivals: others
                 .filter_map(|it| Rival::new(view, &spec, it))
                 .collect(),
-            oldest_tag: stream.backlog().next(),
             is_excused: false,
         }
     }
 
-    /// The job's stream, while the job, or after it the stream's next one, exceeds no limit.
-    pub(super) fn fitting_stream(&self, view: View<'_>) -> Option<StreamSpec> {
-        let stream = view.streams.iter().find(|it| it.spec == self.spec)?;
-        let own = Some(self.tag).filter(|it| stream.waiting.contains(it));
-        let cost = stream.cost(own.or_else(|| stream.backlog().next())?);
-        let mut exceeded = view.buckets.exceeded(self.spec, cost);
-        exceeded.next().is_none().then_some(self.spec)
-    }
-
-    /// Whether the job has been delivered, or rightly waits. The jobs of the `fitting` streams
-    /// use their buckets while they wait.
-    pub(super) fn is_over(
-        &mut self,
-        view: View<'_>,
-        fitting: &[StreamSpec],
-    ) -> Result<bool, Violation> {
+    /// Whether the job has been delivered or dead-lettered, or rightly waits.
+    pub(super) fn is_over(&mut self, view: View<'_>) -> Result<bool, Violation> {
         let Self { spec, tag, .. } = *self;
         let stream = view.streams.iter().find(|it| it.spec == spec);
         let Some(stream) = stream.filter(|it| it.waiting.contains(&tag) && !self.is_excused) else {
             return Ok(true);
         };
         self.rivals.iter_mut().for_each(|it| it.follow(view));
-        let is_in_line = self.is_in_line(view, stream);
-        if is_in_line {
-            self.first_since = view.now;
-        }
         let cost = stream.cost(tag);
-        let is_late = self.start.until(view.now) >= self.bound_ms;
-        let mut exceeded = view.buckets.exceeded(spec, cost);
-        let is_used = |it| {
-            view.buckets.has_other_tenant(it, spec.tenant, view.now)
-                || view.has_outranked_tenant(it, spec.tenant)
-                || (fitting.iter().filter(|other| other.tenant != spec.tenant))
-                    .any(|other| view.buckets.of(*other).any(|used| used == it))
-        };
-        if exceeded.any(is_used) {
-            self.first_since = view.now;
-            // A tenant with busy workers also uses the bucket between its rare deliveries.
-            self.is_excused = is_late || view.scenario.pools().next().is_some();
-            return Ok(true);
-        }
-        if !is_late {
+        if self.start.until(view.now) < self.bound_ms {
             return Ok(false);
         }
         // The next phase continues the wait with the credit that is left.
-        self.is_excused = self.rivals.iter().any(Rival::is_using_credit) || is_in_line;
+        self.is_excused = self.rivals.iter().any(Rival::is_using_credit);
         let served = self.rivals.iter().filter_map(|it| it.served_at);
-        let waited_ms = served.fold(self.first_since, Millis::max).until(view.now);
+        let waited_ms = served.fold(self.start, Millis::max).until(view.now);
         ensure(
             self.is_excused || waited_ms < self.bound_ms,
             "no job starves",
@@ -117,24 +79,6 @@ impl Wait {
             },
         )?;
         Ok(self.is_excused)
-    }
-
-    /// Jobs above a limit keep their order while no other tenant uses the bucket.
-    fn is_in_line(&self, view: View<'_>, stream: &Stream) -> bool {
-        let goes_first = |earlier: u64| {
-            let mut exceeded = view
-                .buckets
-                .exceeded(self.spec, stream.cost(earlier))
-                .peekable();
-            exceeded.peek().is_some()
-                && !exceeded.any(|it| {
-                    view.buckets
-                        .has_other_tenant(it, self.spec.tenant, view.now)
-                })
-        };
-        self.oldest_tag
-            .is_some_and(|it| !stream.waiting.contains(&it))
-            && stream.backlog().any(|it| it < self.tag && goes_first(it))
     }
 }
 

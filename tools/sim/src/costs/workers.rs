@@ -1,6 +1,6 @@
 //! Keeps one subscription to each queue, and settles its deliveries.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::{
     DeliveryBatch, DeliveryItem, LeaseMode, Millis, QueueRequest, SettleBatch, SettleItem,
@@ -18,6 +18,8 @@ pub(super) struct Workers {
     tokens: BTreeMap<&'static str, u32>,
     /// The subscriptions that renew their credit, by token.
     pools: BTreeMap<u32, Pool>,
+    /// The subscriptions to the dead-letter queues.
+    pub(super) dead_letter_tokens: BTreeSet<u32>,
     pub(super) stalled: Option<Stall>,
     pub(super) credit: Credit,
     held: Vec<Job>,
@@ -58,6 +60,7 @@ impl Workers {
         Self {
             tokens: BTreeMap::new(),
             pools: BTreeMap::new(),
+            dead_letter_tokens: BTreeSet::new(),
             stalled: None,
             credit,
             held: Vec::new(),
@@ -98,6 +101,17 @@ impl Workers {
             ..SubscribeSpec::default()
         })?;
         self.tokens.insert(queue, token);
+        Ok(())
+    }
+
+    pub(super) fn take_dead_letters(&mut self, client: &mut Client<'_>, queue: &str) -> Check {
+        client.auto_acks.insert(client.token + 1);
+        self.dead_letter_tokens
+            .insert(client.subscribe(SubscribeSpec {
+                queue: format!("{queue}.dlq"),
+                lease: LeaseMode::NoAck,
+                ..SubscribeSpec::default()
+            })?);
         Ok(())
     }
 

@@ -15,7 +15,7 @@ use super::stream::{Stream, StreamSpec};
 use super::view::View;
 use super::workers::{Arrival, Workers};
 use crate::Canary;
-use crate::failure::{Check, Violation};
+use crate::failure::{Check, Violation, ensure};
 use crate::faultless::Client;
 use crate::history::settings::{tag_in, tag_of};
 use crate::invariants::recovers::stuck;
@@ -66,7 +66,9 @@ impl<'a> Workload<'a> {
             let settings = scenario.settings(&queue.throttles, canary);
             it.client.apply(queue.name, &Operation::Define(settings))?;
             it.operator().serve(queue.name)?;
+            it.workers.take_dead_letters(&mut it.client, queue.name)?;
         }
+        it.note_limits();
         it.step(&|_| true)?;
         Ok(it)
     }
@@ -161,6 +163,10 @@ impl<'a> Workload<'a> {
                 .note(|| format!("  leased at {}", batch.leased_at.0));
             for item in &batch.items {
                 let tag = tag_in(Content::new(item.form, batch.content(item)));
+                if self.workers.dead_letter_tokens.contains(&token) {
+                    self.on_dead_letter(tag.unwrap_or(0))?;
+                    continue;
+                }
                 let stream = self.on_delivery(at, tag.unwrap_or(0))?;
                 if self.client.auto_acks.contains(&token) {
                     self.workers.credit.on_unmeasured(&stream);
@@ -174,30 +180,51 @@ impl<'a> Workload<'a> {
         Ok(())
     }
 
-    fn on_delivery(&mut self, at: Millis, tag: u64) -> Result<StreamSpec, Violation> {
+    /// Returns the job's cost and its stream.
+    fn take_job(&mut self, tag: u64) -> Result<(u64, &Stream), Violation> {
         let mut streams = self.streams.iter_mut();
         let found = streams.find_map(|it| Some((*it.costs.get(&tag)?, it)));
         let (cost, stream) = found.ok_or_else(|| stuck(&format!("job {tag} is unknown")))?;
         stream.waiting.remove(&tag);
         stream.leased.remove(&tag);
+        Ok((cost, stream))
+    }
+
+    fn on_dead_letter(&mut self, tag: u64) -> Check {
+        self.client.note(|| format!("  job {tag} is dead-lettered"));
+        let (cost, &Stream { spec, cost_max, .. }) = self.take_job(tag)?;
+        let name = "only a job above a shared limit is dead-lettered";
+        ensure(cost > cost_max, name, || {
+            format!("job {tag} of {spec:?} costs {cost}, and its limit is {cost_max}")
+        })
+    }
+
+    fn note_limits(&mut self) {
+        for it in &mut self.streams {
+            it.cost_max = it.cost_max.min(self.buckets.cost_max(it.spec));
+        }
+    }
+
+    fn on_delivery(&mut self, at: Millis, tag: u64) -> Result<StreamSpec, Violation> {
+        let (cost, &Stream { spec, .. }) = self.take_job(tag)?;
         let StreamSpec {
             queue,
             tenant,
             account,
             ..
-        } = stream.spec;
+        } = spec;
         self.client.note(|| {
             format!(
                 "  {}: job {tag} of {queue} {tenant} {account} costs {cost}",
                 at.0
             )
         });
-        let charge = self.buckets.fairness_cost(stream.spec, cost);
-        self.workers.credit.on_delivery(&stream.spec, charge);
+        let charge = self.buckets.fairness_cost(spec, cost);
+        self.workers.credit.on_delivery(&spec, charge);
         if self.changing != Some(queue) {
-            self.buckets.on_delivery(at, stream.spec, cost)?;
+            self.buckets.on_delivery(at, spec, cost)?;
         }
-        Ok(stream.spec)
+        Ok(spec)
     }
 
     /// Gives one queue, or all in turn, another declaration of a throttle.
@@ -218,6 +245,7 @@ impl<'a> Workload<'a> {
                 Setting::Throttles,
                 settings.get(Setting::Throttles).cloned(),
             )];
+            self.note_limits();
             self.changing = Some(queue);
             self.client
                 .apply(queue, &Operation::Update(Changes(changes)))?;
@@ -247,6 +275,7 @@ impl<'a> Workload<'a> {
             .now
             .after_ms(self.scenario.limit_delay_ms());
         self.buckets.set_limit(bucket, own, old_until);
+        self.note_limits();
         Ok(())
     }
 

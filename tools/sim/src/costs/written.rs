@@ -27,7 +27,7 @@ const SEEDS: u64 = 2;
 
 type Outcome = Result<(), Box<Failure>>;
 
-/// The cheap jobs of `t2` wait behind a costly job of their group, and still use the bucket.
+/// Some jobs of `t0` are dead-lettered in one group, while `t2` waits in that or in another.
 pub fn a_job_above_the_limit_takes_no_window_of_a_tenant_in_another_group() -> Outcome {
     let jobs = [("a t0 x", Costly), ("b t0 x", Mixed)];
     let first = [&jobs[..], &[("a t2 x", Cheap)]].concat();

@@ -5,8 +5,8 @@ use tanda_model::ids::QueueIndex;
 use crate::leader::paging::reads::ReadWait;
 use crate::leader::store::QueueStore;
 use crate::leader::store::access::QueueParts;
+use crate::throttle::groups::tokens::Tokens;
 use crate::throttle::registry::Throttles;
-use crate::throttle::tokens::Tokens;
 
 /// A message asks for the tokens of its buckets one after another. The limit is needed because
 /// other queues can keep the throttles busy.
@@ -15,7 +15,7 @@ const BUCKET_WAITS_MAX: u32 = 8;
 pub(super) struct EmptyCheck {
     index: QueueIndex,
     in_wait_lists: u64,
-    messages: u64,
+    ready: u64,
 }
 
 impl EmptyCheck {
@@ -24,7 +24,7 @@ impl EmptyCheck {
         Self {
             index,
             in_wait_lists: store.queue(index).throttled.in_wait_lists(),
-            messages: store.queue(index).messages(),
+            ready: store.queue(index).ready(),
         }
     }
 
@@ -42,9 +42,9 @@ impl EmptyCheck {
         let QueueParts { queue, agenda, .. } = store.queue_parts(index);
         let gets = &mut agenda.gets;
         let throttled = &queue.throttled;
-        // The request may have spent its budget on throttled messages, or on cancelled jobs.
-        let has_skipped = throttled.in_wait_lists() > self.in_wait_lists
-            || queue.job_batches.is_some() && queue.messages() < self.messages;
+        // The request may have spent its budget on messages that it could not take.
+        let has_skipped =
+            throttled.in_wait_lists() > self.in_wait_lists || queue.ready() < self.ready;
         let has_unchecked = has_skipped && queue.ready() > 0;
         if has_unchecked
             || throttled.has_work()

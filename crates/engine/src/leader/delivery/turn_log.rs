@@ -9,6 +9,7 @@ use crate::leader::core::LeaderCore;
 use crate::leader::store::dedup_keys::{DedupKeys, KeyFate};
 use crate::leader::store::lease_log::LeaseLog;
 use crate::leader::store::messages::Messages;
+use crate::leader::throttle::above_limit::AboveLimit;
 use crate::record::lease::LoggedLease;
 
 /// Logs what a turn has delivered.
@@ -55,6 +56,9 @@ impl TurnLog<'_> {
         if !pass.cancelled.is_empty() {
             let slots = core::mem::take(&mut pass.cancelled);
             DedupKeys(self.core).cancel_messages(cx, index, &slots, KeyFate::Forget);
+        }
+        if !pass.throttle.above_limit.is_empty() {
+            AboveLimit::dead_letter(self.core, cx, index, &mut pass.throttle);
         }
         let queue = self.core.store.queue(index);
         if !queue.remembers_deliveries() {

@@ -17,8 +17,7 @@ use crate::leader::groups::moves::copy::source::ChunkOrder;
 use crate::leader::groups::moves::frozen::{FreezeCheck, Freezer};
 use crate::leader::groups::moves::import::Importer;
 use crate::leader::groups::moves::table::LocalStep;
-use crate::leader::groups::throttle_grants::allotter::Allotter;
-use crate::leader::groups::throttle_grants::handover::{Delegator, Owner};
+use crate::throttle::groups::handover::{Delegator, Owner};
 
 impl Engine {
     /// Tells the meta group's engine about the data groups. Queues move between them by themselves
@@ -121,10 +120,11 @@ impl Engine {
                 sharer!(self).on_lease_request(cx, to, group, is_applying);
                 None
             }
-            CallKind::TenantGrants(..) | CallKind::MixedGrants(..) => {
-                Some(Delegator(granting!(self)).on_request(cx, call.into_grant_request()?))
+            CallKind::TenantGrants(request, costs) | CallKind::MixedGrants(request, costs, _) => {
+                Some(Delegator(throttle_calls!(self).granting(cx)).on_request(*request, &costs))
             }
-            CallKind::Allotments(it) => Some(Allotter(granting!(self)).allot_all(cx, &it)),
+            // The group then asks for tokens.
+            CallKind::Allotments(_) => Some(ReturnKind::Busy),
         }
     }
 
@@ -169,11 +169,13 @@ impl Engine {
                 let operation = departure_sender!(self).on_redrive_relayed(cx, *operation, result);
                 self.operations.push_back(operation);
             }
-            CallPurpose::Tokens => Owner(granting!(self)).on_granted(cx, result),
-            CallPurpose::Recall(throttle, from) => {
-                Delegator(granting!(self)).on_recalled(cx, throttle, from, result);
+            CallPurpose::Tokens => {
+                Owner(throttle_calls!(self).granting(cx)).on_granted(result);
+                self.core.change().agenda_mut().gets.on_tokens();
             }
-            CallPurpose::Allotments => granting!(self).on_allotted(cx.now, result),
+            CallPurpose::Recall(throttle, from) => {
+                Delegator(throttle_calls!(self).granting(cx)).on_recalled(throttle, from, result);
+            }
         }
     }
 
@@ -236,7 +238,9 @@ impl Engine {
                     ReturnKind::Done
                 }
             },
-            Order::RecallThrottle(id, from) => Owner(granting!(self)).on_recall(cx.now, &id, from),
+            Order::RecallThrottle(id, from) => {
+                Owner(throttle_calls!(self).granting(cx)).on_recall(&id, from)
+            }
             Order::Drop(id) => {
                 let frozen = index_of(id).filter(|it| self.core.placement(*it).is_frozen());
                 self.delete_queues(cx, frozen);
@@ -358,21 +362,20 @@ impl Engine {
             mover!(self).on_exported(cx, id, Some(result));
         }
         if self.core.is_data_group() {
-            granting!(self).run_tokens(cx);
+            throttle_calls!(self).run_tokens(cx);
             orders!(self).answer_applied(cx);
             orders!(self).renew_lease(cx);
             self.sharing
                 .reports
                 .send_due(cx, &self.core, &mut self.calls);
         } else {
+            throttle_calls!(self).run_grantor(cx);
             sharer!(self).run_sharing(cx);
             mover!(self).place_due(cx);
             self.run_local_steps(cx);
             locator!(self).answer_waiting(cx);
             mover!(self).run_moves(cx);
             self.run_local_steps(cx);
-            granting!(self).run_grantor(cx);
-            Delegator(granting!(self)).run_recalls(cx);
         }
     }
 

@@ -47,7 +47,7 @@ handlers! {
         core; inbound, routes
     );
     graces = crate::leader::attach::graces::Graces(core; grace);
-    granting = crate::leader::groups::throttle_grants::Granting(
+    throttle_calls = crate::leader::groups::throttle_calls::ThrottleCalls(
         core.store, core.throttles; calls, grantor
     );
     job_batch_admin = crate::leader::job_batches::admin::JobBatchAdmin(core; operations);

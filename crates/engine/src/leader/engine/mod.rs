@@ -46,7 +46,6 @@ use crate::leader::groups::dead_letters::relay::Relays;
 use crate::leader::groups::moves::copy::Transfers;
 use crate::leader::groups::moves::table::Moves;
 use crate::leader::groups::placement::directory::Directory;
-use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::host::pickup::TakenVersions;
 use crate::leader::inspect::Inspector;
 use crate::leader::inspect::operations::{Operation, SliceResult};
@@ -66,6 +65,7 @@ use crate::leader::store::lease_log::LeaseLog;
 use crate::leader::store::ledgers::Ledgers;
 use crate::leader::watch::Watches;
 use crate::state::snapshot::SnapshotProgress;
+use crate::throttle::groups::grantor::Grantor;
 use crate::throttle::permits::Outcome;
 
 /// Acknowledgement timeouts, and graces, that end in one pass.

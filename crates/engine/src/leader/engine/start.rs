@@ -25,7 +25,6 @@ use crate::leader::groups::dead_letters::relay::Relays;
 use crate::leader::groups::moves::copy::Transfers;
 use crate::leader::groups::moves::table::Moves;
 use crate::leader::groups::placement::directory::{Directory, Placements};
-use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::host::pickup::TakenVersions;
 use crate::leader::inspect::sample_changes::SampleDigests;
 use crate::leader::policy::Policies;
@@ -39,6 +38,7 @@ use crate::leader::store::lease_log::LeaseLog;
 use crate::leader::throttle::overrides::OverrideAdmin;
 use crate::leader::watch::Watches;
 use crate::record::page::encode_page_loaded;
+use crate::throttle::groups::grantor::Grantor;
 use crate::{Engine, Journal, Replica};
 
 impl Engine {
@@ -118,7 +118,7 @@ impl Engine {
         let epoch = cx.journal.order().0;
         engine.calls.epoch = epoch;
         engine.core.change().route_changes_mut().start(epoch);
-        granting!(engine).start_tokens(now, granted);
+        throttle_calls!(engine).start(now, granted);
 
         reconfigurer!(engine).match_exchanges();
         engine.start_queues(cx)?;

@@ -39,7 +39,6 @@ pub(crate) enum CallPurpose {
     FinalJobs(QueueId, Vec<JobBatchNumber>),
     Redrive(Box<Operation>),
     Tokens,
-    Allotments,
     /// A chunk of the history of the throttle with this number.
     Recall(u32, HistoryCursor),
 }

@@ -8,4 +8,4 @@ pub(crate) mod catalog_sync;
 pub(crate) mod dead_letters;
 pub(crate) mod moves;
 pub(crate) mod placement;
-pub(crate) mod throttle_grants;
+pub(crate) mod throttle_calls;

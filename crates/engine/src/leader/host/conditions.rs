@@ -6,7 +6,7 @@ use crate::leader::core::LeaderCore;
 use crate::leader::settle::late::LateDelivery;
 use crate::leader::store::accounting::Accounting;
 use crate::leader::store::guard::Guarded;
-use crate::throttle::unsent::UnsentTokens;
+use crate::throttle::groups::unsent_tokens::UnsentTokens;
 
 /// Tells the engine about its node: free space, the clock and the cluster version.
 pub struct Conditions<'a> {

@@ -400,3 +400,11 @@ impl Queue {
         }
     }
 }
+
+/// Like [`Queue::take_next`], for a message that its lane can take out of turn.
+pub(crate) fn take_slot(queue: &mut Queue, slot: Slot) {
+    let is_taken = queue.lanes.take_slot(&queue.state.entries, slot);
+    assert!(is_taken, "{} has left its lane", queue.entries.at(slot).id);
+    queue.state.entries.set_location(slot, Location::New);
+    queue.remove_pending(slot);
+}

@@ -14,7 +14,7 @@ pub(crate) mod incoming;
 pub(crate) mod invariants;
 pub(crate) mod lanes;
 pub(crate) mod leases;
-mod locations;
+pub(crate) mod locations;
 pub(crate) mod memory;
 mod options;
 pub(crate) mod ordering;

@@ -33,8 +33,8 @@ use crate::leader::store::recorder::Recorder;
 use crate::leader::x_death::death::Reason;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
+use crate::throttle::groups::unsent_tokens::UnsentTokens;
 use crate::throttle::permits::Outcome;
-use crate::throttle::unsent::UnsentTokens;
 
 /// Up to this many slices are requeued immediately.
 const SLICES_AT_ONCE: usize = 4;

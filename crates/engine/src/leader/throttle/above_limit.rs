@@ -1,77 +1,141 @@
-//! Sets aside a job that costs more than a limit while other tenants use its bucket.
-//!
-//! The job waits as a delayed one, so it holds back only its ordering group. The delay is leader
-//! state, so the job stays in memory.
+//! Takes a job out of its lane if it costs more than a limit of a bucket that tenants share
+//! (`docs/development/internals/throttles.md#costs`).
 
+use std::time::Duration;
+
+use tanda_model::dead_letter::x_death::History;
 use tanda_model::ids::QueueIndex;
 use tanda_model::throttle::faults::AboveLimitJob;
-use tanda_model::{Millis, ThrottleLimit};
+use tanda_model::{Content, DeadLetterReason, Millis};
 
 use super::admit::ThrottleGate;
+use super::wanted::Scratch;
+use crate::leader::classify::Classifier;
+use crate::leader::classify::causes::Causes;
+use crate::leader::context::Cx;
+use crate::leader::queue::locations::take_slot;
 use crate::leader::queue::throttled::list_turns::ListTurn;
 use crate::leader::queue::throttled::{AboveLimitWait, BucketRef};
+use crate::leader::store::QueueStore;
+use crate::leader::store::messages::Messages;
+use crate::leader::x_death::death::Reason;
 use crate::state::queue::entries::Slot;
 use crate::throttle::availability::Availability;
+use crate::throttle::capacity::Capacity;
 
-/// A job is checked again after at most this time, so that a raised limit takes effect.
+/// A delayed job is checked again after this time, so that a raised limit takes effect.
 const RETRY_MS: u64 = 1_000;
 /// Each delayed job of the queue adds a millisecond, which bounds the rate of those checks.
 const BACKOFF_MS_MAX: u64 = 600_000;
+/// A dead letter is rewritten with its error, and uses one of the pass's reads for this many bytes.
+const READ_BYTES: u32 = 256 << 10;
 
-/// A pending job, and a limit that it exceeds.
-#[derive(Clone, Copy)]
-pub(super) struct AboveLimit {
-    pub(super) index: QueueIndex,
-    pub(super) slot: Slot,
-    pub(super) cost: u32,
-    pub(super) throttle: u32,
-    pub(super) limit: ThrottleLimit,
-}
-
-pub(super) struct SetAside {
-    /// The bucket whose wait list had woken the job, and keeps its turn.
-    pub(super) woken_by: Option<BucketRef>,
+/// A job whose turn has come, and a limit that it exceeds.
+#[derive(Debug)]
+pub(crate) struct AboveLimit {
+    slot: Slot,
+    job: AboveLimitJob,
+    /// The limit is the queue's own, or its override.
+    is_own: bool,
 }
 
 impl AboveLimit {
-    /// The job must be one that its lane can take.
-    pub(super) fn set_aside(
+    pub(super) fn find(
+        gate: &ThrottleGate<'_>,
+        index: QueueIndex,
+        slot: Slot,
+        scratch: &Scratch,
+    ) -> Option<Self> {
+        let (queue, cost) = (gate.store.queue(index), scratch.cost());
+        let wanted = scratch.wanted.iter().filter(|it| it.counts_cost);
+        let found = wanted.filter_map(|it| {
+            let capacity = Capacity::of_missing(gate.throttles, it.key(&scratch.bytes))?;
+            let any = capacity.excluded_by(cost)?;
+            let specs = queue.policy.throttles().iter();
+            let own = specs
+                .filter_map(|it| capacity.excluded_by_own(it, cost))
+                .max();
+            let job = AboveLimitJob {
+                message: queue.entries.at(slot).id,
+                cost,
+                throttle: capacity.throttle.declared_name().to_owned(),
+                limit: own.unwrap_or(any),
+            };
+            let is_own = own.is_some();
+            Some(Self { slot, job, is_own })
+        });
+        found.max_by_key(|it| it.is_own)
+    }
+
+    /// Delays the job, or leaves it to [`Self::dead_letter`]. Returns the bucket that had woken it.
+    pub(super) fn take(
         self,
         gate: &mut ThrottleGate<'_>,
         now: Millis,
-        busy_until: Millis,
-    ) -> SetAside {
-        let Self { index, slot, .. } = self;
+        index: QueueIndex,
+        scratch: &mut Scratch,
+    ) -> Option<BucketRef> {
+        let slot = self.slot;
+        let is_dead_letter = self.is_own && self.may_dead_letter(gate.store, index, scratch);
         let queue = gate.store.queue_mut(index);
-        let backoff_ms = queue.delayed_len().min(BACKOFF_MS_MAX);
-        let due = busy_until.min(now.after_ms(RETRY_MS)).after_ms(backoff_ms);
-        queue.lanes.take_slot(&queue.state.entries, slot);
-        let lane = queue.entries.at(slot).lane;
-        let woken_by = queue.throttled.unwake(lane, slot);
-        // The job returns to the front of its list, and would otherwise use up all its turns.
-        if let Some(hold) = woken_by {
-            let has_paid = !Availability::new(gate.throttles, hold.bucket, now).counts_cost();
-            ListTurn::new(queue, hold, lane).keep(has_paid);
-            gate.wake_again(now, index, hold);
+        let entry = *queue.entries.at(slot);
+        if is_dead_letter {
+            take_slot(queue, slot);
+            scratch.reads = scratch.reads.saturating_sub(1 + entry.len / READ_BYTES);
+            scratch.above_limit.push(self);
+        } else {
+            let due = now.after_ms(RETRY_MS + queue.delayed_len().min(BACKOFF_MS_MAX));
+            queue.lanes.take_slot(&queue.state.entries, slot);
+            queue.postpone(slot, due);
+            let (job, until) = (self.job, due.after_ms(RETRY_MS));
+            queue.throttled.above_limit = Some(Box::new(AboveLimitWait { job, slot, until }));
         }
-        gate.store.queue_mut(index).postpone(slot, due);
-        self.report(gate, due.after_ms(RETRY_MS));
-        SetAside { woken_by }
+        let hold = queue.throttled.unwake(entry.lane, slot)?;
+        // The job has used nothing, so its list keeps the turn.
+        let has_paid = !Availability::new(gate.throttles, hold.bucket, now).counts_cost();
+        ListTurn::new(queue, hold, entry.lane).keep(has_paid);
+        gate.wake_again(now, index, hold);
+        Some(hold)
     }
 
-    /// Lets `tanda status` name the job while it is in memory, and in any case until `until`.
-    pub(super) fn report(self, gate: &mut ThrottleGate<'_>, until: Millis) {
-        let Some(throttle) = gate.throttles.at(self.throttle) else {
-            return;
+    /// Call at the end of the turn, because the queue's bookkeeping must not run within it.
+    pub(crate) fn dead_letter(
+        store: &mut QueueStore,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        scratch: &mut Scratch,
+    ) {
+        let slots = Vec::from_iter(scratch.above_limit.iter().map(|it| it.slot));
+        for Self { slot, job, .. } in scratch.above_limit.drain(..) {
+            let error = format!(
+                "the job costs {}, but throttle {:?} allows {} in {:?}; raise the limit and \
+                 redrive the job, or send it in smaller parts",
+                job.cost,
+                job.throttle,
+                job.limit.max_deliveries,
+                Duration::from_millis(job.limit.window_ms)
+            );
+            let mut causes = Causes::default();
+            causes.push(slot, DeadLetterReason::Rejected, error.as_bytes());
+            Classifier::new(store).store_causes(cx, index, &mut causes);
+        }
+        Messages::new(store).dead_letter_messages(cx, index, &slots, Reason::Rejected);
+    }
+
+    /// A full disk has no room for the error, and an exchange could return a job without end.
+    fn may_dead_letter(&self, store: &QueueStore, index: QueueIndex, scratch: &Scratch) -> bool {
+        let queue = store.queue(index);
+        let content = Content::new(queue.entries.at(self.slot).flags.form(), &scratch.content);
+        let name = &*queue.identity().name;
+        let has_returned = || {
+            History::of(content)
+                .deaths
+                .iter()
+                .any(|it| it.queue == name)
         };
-        let job = AboveLimitJob {
-            message: gate.store.queue(self.index).entries.at(self.slot).id,
-            cost: self.cost,
-            throttle: throttle.declared_name().to_owned(),
-            limit: self.limit,
-        };
-        let slot = self.slot;
-        let throttled = &mut gate.store.queue_mut(self.index).throttled;
-        throttled.above_limit = Some(Box::new(AboveLimitWait { job, slot, until }));
+        queue.settings().has_dead_letter_target()
+            && !store.space().is_full
+            && !(queue.job_batches.as_ref()).is_some_and(|it| it.is_cancelled(self.slot))
+            && (queue.settings().moves_dead_letters() || !has_returned())
     }
 }

@@ -6,7 +6,6 @@
 use tanda_model::ids::QueueIndex;
 use tanda_model::{Millis, ThrottleSpec};
 
-use super::limits::ThrottleLimits;
 use super::namespace;
 use super::wanted::{BucketFinder, Scratch, Subject};
 use crate::ContentRead;
@@ -21,6 +20,7 @@ use crate::leader::store::access::QueueParts;
 use crate::state::queue::entries::Slot;
 use crate::storage::fetches::Waiter;
 use crate::throttle::availability::Availability;
+use crate::throttle::budget::BucketBudget;
 use crate::throttle::registry::Throttles;
 use crate::throttle::rules::Declarer;
 
@@ -227,9 +227,10 @@ impl ThrottleGate<'_> {
 
     /// Whether a message must wait for the memory of one of its buckets.
     pub(super) fn lacks_memory(&mut self, now: Millis, scratch: &Scratch) -> bool {
-        let limits = ThrottleLimits::new(self.store, self.throttles);
+        let budget = BucketBudget::new(self.store.config(), self.store.topology().vhosts().len());
         let mut wanted = scratch.wanted.iter();
-        let full = wanted.find(|it| limits.lacks_memory(it.throttle, it.bucket.is_none()));
+        let full =
+            wanted.find(|it| budget.refuses(self.throttles, it.throttle, it.bucket.is_none()));
         full.inspect(|it| self.throttles.on_out_of_buckets(it.throttle, now))
             .is_some()
     }

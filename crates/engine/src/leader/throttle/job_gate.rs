@@ -5,8 +5,9 @@ use std::cmp::Reverse;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{FrameLimit, MessageId, Millis};
 
+use super::above_limit::AboveLimit;
 use super::admit::{Admission, ThrottleGate};
-use super::job_costs::JobCosts;
+use super::job_costs;
 use super::job_tickets::{JobTickets, Refusal};
 use super::ticket_review::TicketReview;
 use super::wait_list::WaitListEntry;
@@ -24,7 +25,6 @@ use crate::throttle::availability::Availability;
 use crate::throttle::capacity::Capacity;
 use crate::throttle::entry::Scope;
 use crate::throttle::history::NextAvailable;
-use crate::throttle::recent_tenants::tenant_hash;
 use crate::throttle::tickets::{Holder, Job};
 
 /// A wait list that a delivery has woken may suspend this many others.
@@ -115,6 +115,12 @@ impl JobGate<'_> {
                 Err(admission) => return Some(admission),
             }
         }
+        if let Some(job) = slot.and_then(|it| AboveLimit::find(&self.gate, index, it, scratch)) {
+            if let Some(hold) = job.take(&mut self.gate, now, index, scratch) {
+                self.wake_next(hold);
+            }
+            return Some(Admission::Again);
+        }
         if self.gate.lacks_memory(now, scratch) {
             self.drop_offer(slot);
             self.gate.hold_lane(now, index, lane);
@@ -122,12 +128,6 @@ impl JobGate<'_> {
         }
         if let Some(tokens) = &mut self.gate.throttles.tokens {
             tokens.delays.on_buckets_needed(scratch.wanted.len());
-        }
-        if let Some(slot) = slot.filter(|_| scratch.wanted.iter().any(|it| it.counts_cost))
-            && let Some(aside) = self.costs(scratch).set_aside(slot)
-        {
-            aside.woken_by.inspect(|it| self.wake_next(*it));
-            return Some(Admission::Again);
         }
         match scratch
             .wanted
@@ -145,7 +145,8 @@ impl JobGate<'_> {
         self.drop_offer(Some(slot));
         let id = self.id(Some(slot));
         if self.gate.store.queue(index).settings().costs.is_some() {
-            self.costs(scratch).on_delivery(slot);
+            let queue = self.gate.store.queue_mut(index);
+            job_costs::on_delivery(queue, self.gate.throttles, now, slot, scratch);
         }
         for wanted in &scratch.wanted {
             let Some(hold) = wanted.hold() else { continue };
@@ -242,11 +243,9 @@ impl JobGate<'_> {
         let refusals = scratch.wanted.iter();
         let refusals = refusals.filter_map(|it| Some((it, self.refusal(slot, it, scratch)?)));
         // At first, a job at its tenant's own limit must not reserve a bucket that tenants share.
-        // One that may be set aside must not hold up a wait list elsewhere.
         let (wanted, refusal) = refusals.min_by_key(|(it, _)| {
             let capacity = Capacity::of_missing(self.gate.throttles, it.key(&scratch.bytes));
-            let fits_limit = capacity.is_none_or(|it| it.exceeded_by(scratch.cost()).is_none());
-            let narrowest = (!has_turn).then_some((fits_limit, Reverse(it.scope), it.counts_cost));
+            let narrowest = (!has_turn).then_some((Reverse(it.scope), it.counts_cost));
             (narrowest, capacity.map(Capacity::order))
         })?;
         let mut wanted = wanted.clone();
@@ -254,18 +253,16 @@ impl JobGate<'_> {
         let hold = wanted.hold()?;
         self.tickets(&job, woken_by)
             .on_refused(&wanted, refusal, scratch);
-        // The jobs of other tenants must reach the bucket, where they end such a ticket.
-        let stays_open = slot.is_some_and(|it| self.costs(scratch).on_refused(it, &wanted));
         let admission = match (wanted.scope, slot) {
             (Scope::Message, Some(slot)) => {
                 self.entry(slot)
                     .insert(&mut self.gate, hold, refusal, scratch)
             }
-            (Scope::Queue, _) if !stays_open => {
+            (Scope::Queue, _) => {
                 self.gate.store.queue_mut(index).throttled.close(hold);
                 None
             }
-            (Scope::Queue | Scope::Lane | Scope::Message, _) => {
+            (Scope::Lane | Scope::Message, _) => {
                 self.gate.block(now, index, lane, hold);
                 None
             }
@@ -290,10 +287,6 @@ impl JobGate<'_> {
         throttles.follow(hold.bucket, now);
     }
 
-    fn costs<'s>(&'s mut self, scratch: &'s Scratch) -> JobCosts<'s> {
-        JobCosts::new(self.gate.reborrow(), scratch, self.index, self.now)
-    }
-
     fn tickets<'s>(&'s mut self, job: &'s Job, woken_by: Option<u32>) -> JobTickets<'s> {
         JobTickets {
             throttles: self.gate.throttles,
@@ -310,14 +303,12 @@ impl JobGate<'_> {
         Job {
             queue: self.index,
             lane: entry.map_or(lane, |it| it.lane),
-            tenant: tenant_hash(&finder.queue.keys.at(lane).name),
             cost: scratch.cost(),
             holder: slot.zip(entry).map(|(slot, it)| Holder {
                 slot,
                 id: it.id,
                 position: it.position,
                 header: cost_header(finder.queue).cloned(),
-                is_above_limit: scratch.is_above_limit(self.gate.throttles),
             }),
         }
     }

@@ -155,9 +155,7 @@ impl JobTickets<'_> {
     /// A job that was chosen although a tenant is owed the turn would only be chosen again.
     fn allow_yield(&mut self, bucket: u32) {
         let (job, tenants) = (self.job, self.queue.tenants.as_ref());
-        if tenants.is_some_and(|it| !it.owes_turn_before(job.lane))
-            && job.holder.as_ref().is_some_and(|it| !it.is_above_limit)
-        {
+        if tenants.is_some_and(|it| !it.owes_turn_before(job.lane)) && job.holder.is_some() {
             self.throttles.buckets.change_tickets(bucket, |tickets| {
                 if let Some(at) = tickets.find(job.queue, job.id()) {
                     tickets.update(at, |it| it.may_yield = true);

@@ -1,14 +1,12 @@
 //! Throttle checks in the scheduler: admitting, parking and waking messages.
 
-mod above_limit;
+pub(crate) mod above_limit;
 pub(crate) mod admit;
-pub(crate) mod bucket_users;
 pub(crate) mod consumer_keys;
 mod job_costs;
 pub(crate) mod job_gate;
 mod job_tickets;
 pub(crate) mod kept;
-pub(crate) mod limits;
 pub(crate) mod namespace;
 pub(crate) mod overrides;
 pub(crate) mod queue_keys;

@@ -3,6 +3,7 @@
 
 use tanda_model::ids::QueueIndex;
 
+use super::above_limit::AboveLimit;
 use super::admit::{Admission, CONTENT_READS_MAX, ThrottleGate};
 use super::job_gate::JobGate;
 use super::wanted::Scratch;
@@ -36,16 +37,17 @@ impl Sorter<'_> {
         };
         for _ in 0..PASS_TURNS {
             let Some(&lane) = self.gate.store.queue(self.index).throttled.sorting.front() else {
-                return;
+                break;
             };
             let turn = self.sort_lane(cx, lane, reads, scratch);
             let sorting = &mut self.gate.store.queue_mut(self.index).throttled.sorting;
             match turn {
                 Turn::Done => _ = sorting.pop_front(),
                 Turn::More => sorting.rotate_left(1),
-                Turn::OutOfReads => return,
+                Turn::OutOfReads => break,
             }
         }
+        AboveLimit::dead_letter(self.gate.store, cx, self.index, scratch);
     }
 
     fn sort_lane(

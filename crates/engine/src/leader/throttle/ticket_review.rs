@@ -125,17 +125,15 @@ impl<'a> TicketReview<'a> {
         let throttle = queue.throttled.applying().find(|it| it.0 == hold.throttle);
         let may_start = || TenantLimits(queue).free_slots_of(&queue.keys.at(job.lane).name) > 0;
         let lane = (lanes.lane(job.lane)).filter(|it| it.pending() > 0 && may_start());
-        // After a limit has been lowered, the other tenants behind the job must reach the bucket.
-        let is_above_limit = || {
-            Capacity::of_bucket(self.throttles, hold.bucket).is_some_and(|it| it.excludes(job.cost))
-        };
+        // A limit may have been lowered, or the meta group may have named another group's.
+        let capacity = Capacity::of_bucket(self.throttles, hold.bucket);
+        let is_excluded = capacity.is_some_and(|it| it.excluded_by(job.cost).is_some());
         let is_gone = |it: &Holder| {
-            cost_header(queue) != it.header.as_ref()
-                || pending_entry(queue, it.key()).is_none()
-                || !it.is_above_limit && is_above_limit()
+            cost_header(queue) != it.header.as_ref() || pending_entry(queue, it.key()).is_none()
         };
         let (has_job, is_ready) = match (throttle.map(|it| it.1), &job.holder) {
             (None, _) => (false, false),
+            _ if is_excluded => return Verdict::Release,
             (_, Some(it)) if is_gone(it) => return Verdict::Release,
             (_, Some(_)) => (true, true),
             _ if ticket.state == State::Waiting && lane.is_none() && job.cost > 1 => {

@@ -1,12 +1,12 @@
 //! Moves a single message from its lane to the wait list of a bucket.
 
-use tanda_model::Millis;
 use tanda_model::ids::QueueIndex;
+use tanda_model::{EngineConfig, Millis};
 
 use super::admit::{Admission, ThrottleGate};
 use super::job_tickets::Refusal;
-use super::limits::ThrottleLimits;
 use super::wanted::Scratch;
+use crate::leader::queue::Queue;
 use crate::leader::queue::throttled::BucketRef;
 use crate::leader::queue::throttled::list_turns::ListTurn;
 use crate::leader::queue::throttled::waking::Waker;
@@ -14,6 +14,11 @@ use crate::leader::store::QueueStore;
 use crate::leader::store::access::QueueParts;
 use crate::state::queue::entries::Slot;
 use crate::throttle::availability::Availability;
+
+/// The limit of wait lists and of their unpaged messages, as a multiple of `throttled_hot`.
+const KEPT_PER_HOT: u64 = 4;
+/// That limit leaves room for the messages of a few turns, since pages are written afterwards.
+const KEPT_MIN: u64 = 4096;
 
 /// A message whose turn has come.
 #[derive(Clone, Copy)]
@@ -62,8 +67,7 @@ impl WaitListEntry {
         let lane = queue.entries.at(slot).lane;
         let woken_from = queue.throttled.woken_from(lane, slot);
         // Only messages that come from pages add to the memory.
-        let limits = ThrottleLimits::new(gate.store, gate.throttles);
-        if woken_from.is_none() && queue.paged() > 0 && limits.wait_lists_are_full(queue) {
+        if woken_from.is_none() && queue.paged() > 0 && are_full(queue, gate.store.config()) {
             gate.hold_lane(now, index, lane);
             return None;
         }
@@ -99,4 +103,11 @@ impl WaitListEntry {
         }
         Some(Admission::Again)
     }
+}
+
+/// Whether there are too many wait lists, or their pages cannot be written.
+fn are_full(queue: &Queue, config: &EngineConfig) -> bool {
+    let lists = &queue.throttled.lists;
+    let unwritten = lists.surplus().saturating_sub(config.pageable_hot) * u64::from(queue.is_hot);
+    lists.kept() + unwritten >= (KEPT_PER_HOT * u64::from(config.throttled_hot)).max(KEPT_MIN)
 }

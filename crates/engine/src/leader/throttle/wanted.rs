@@ -8,6 +8,7 @@ use tanda_model::content::fila::Pairs;
 use tanda_model::cost::{Cost, FAIRNESS_COST_MAX};
 use tanda_model::{Content, Form, KeyKind, KeyPart, Lsn, MissingThrottleKey};
 
+use super::above_limit::AboveLimit;
 use crate::ContentRead;
 use crate::leader::context::Cx;
 use crate::leader::inspect::activity::key_matches::KeyMatches;
@@ -46,6 +47,8 @@ pub(crate) struct Scratch {
     pub(crate) is_unchecked: bool,
     /// The charges of this turn.
     pub(crate) charged: Vec<BucketAmount>,
+    /// The jobs that this turn dead-letters.
+    pub(crate) above_limit: Vec<AboveLimit>,
     /// Permits granted in this turn.
     pub(crate) permits: u32,
 }
@@ -329,14 +332,6 @@ impl Scratch {
         self.header_cost.map_or(1, Cost::amount)
     }
 
-    /// Whether the message exceeds the limit of a bucket that tenants share. It may never be
-    /// delivered, so it is no use of its other buckets either.
-    pub(super) fn is_above_limit(&self, throttles: &Throttles) -> bool {
-        let keys = self.wanted.iter().map(|it| it.key(&self.bytes));
-        keys.filter_map(|it| Capacity::of_missing(throttles, it))
-            .any(|it| it.excludes(self.cost()))
-    }
-
     /// What `fairness: cost` charges: no more than the message's buckets do.
     pub(crate) fn fairness_cost(&self) -> u32 {
         let amounts = self
@@ -408,11 +403,6 @@ impl Scratch {
 }
 
 impl Wanted {
-    /// Whether the bucket counts the costs of several tenants.
-    pub(super) fn is_shared_by_cost(&self) -> bool {
-        self.counts_cost && self.scope != Scope::Lane
-    }
-
     pub(super) fn hold(&self) -> Option<BucketRef> {
         Some(BucketRef {
             throttle: self.throttle,

@@ -1,15 +1,16 @@
-//! A job that costs more than a limit, beside the jobs of other tenants.
+//! A job that costs more than a limit of a bucket that tenants share.
 
 use tanda_model::manage::browse::Filter;
 use tanda_model::manage::messages::Action;
 use tanda_model::manage::policy::{SetThrottleOverride, ThrottleOverride};
 use tanda_model::manage::work::SampleThrottleFaults;
-use tanda_model::{ThrottleLimit, ThrottleUnit, VhostId};
+use tanda_model::{DeadLetterReason, ThrottleLimit, ThrottleUnit, VhostId};
 
 use super::cost_turns::add_queue;
 use super::costs::{after, costing, throttled};
-use crate::harness::Msg;
-use crate::scenarios::broker::{Broker, job};
+use super::scripted;
+use crate::scenarios::broker::{Broker, CLIENT, job};
+use crate::scenarios::dead_letter_causes::cause;
 
 /// The keys with which tenants share a bucket.
 const SHARED: [&str; 2] = ["", ":to"];
@@ -25,38 +26,118 @@ fn reported(b: &mut Broker) -> Option<(String, u32, u64)> {
     Some((name, job.cost, job.limit.max_deliveries))
 }
 
+fn with_dead_letters(throttles: &str) -> Broker {
+    let mut b = scripted();
+    let settings = format!("queue-type=fila cost-header=cost throttles={throttles}");
+    b.define_queue("jobs", &settings).unwrap();
+    b
+}
+
+fn set_override(b: &mut Broker, key: &str, max_deliveries: u64) {
+    let entry = ThrottleOverride {
+        throttle: "api".to_owned(),
+        bucket: Vec::from_iter((!key.is_empty()).then(|| "x".to_owned())),
+        limits: vec![ThrottleLimit {
+            max_deliveries,
+            window_ms: 1_000,
+        }],
+        counts: Some(ThrottleUnit::Cost),
+    };
+    let vhost = VhostId::DEFAULT;
+    b.call(SetThrottleOverride { vhost, entry }).unwrap();
+}
+
 #[test]
-fn it_waits_aside_while_another_tenant_uses_the_bucket_and_then_goes_alone() {
+fn it_is_dead_lettered_at_its_turn_and_runs_after_a_redrive_under_a_higher_limit() {
     for key in SHARED {
-        let mut b = throttled(&format!("api:10/1000{key}"));
+        let mut b = with_dead_letters(&format!("api:10/1500,100/60000{key}"));
+        b.send(&[costing("first", 4), costing("large", 11), costing("own", 6)]);
+        b.advance(5_000);
+        assert_eq!(b.held("jobs.dlq"), (0, 0), "{key}");
         b.worker("w", "jobs", None);
-        b.send(&[costing("first", 1).key("other")]);
-        b.send(&[costing("large", 11), costing("own", 1)]);
         assert_eq!(after(&mut b, 1), "first own", "{key}");
-        for name in ["a", "b", "c", "d"] {
-            assert_eq!(reported(&mut b), Some(("large".to_owned(), 11, 10)));
-            b.advance(600);
-            b.send(&[costing(name, 1).key("other")]);
-            assert_eq!(after(&mut b, 1), name, "{key}");
-        }
-        assert_eq!(after(&mut b, 990), "", "{key}");
-        assert_eq!(after(&mut b, 20), "large", "{key}");
         assert_eq!(reported(&mut b), None);
-        b.send(&[costing("last", 1).key("other")]);
-        assert_eq!([900, 100].map(|ms| after(&mut b, ms)), ["", "last"]);
+        b.ack("jobs", ["first", "own"]);
+        b.restart(2_000);
+        let found = cause(&mut b, "large").unwrap();
+        let error = "the job costs 11, but throttle \"api\" allows 10 in 1.5s; raise the limit and \
+                     redrive the job, or send it in smaller parts";
+        assert_eq!(found.reason, DeadLetterReason::Rejected);
+        assert_eq!(found.error.as_deref(), Some(error));
+
+        b.change("jobs", &format!("throttles=api:11/1500{key}"))
+            .unwrap();
+        b.worker("w", "jobs", None);
+        assert_eq!(b.redrive("jobs.dlq", 1), 1);
+        assert_eq!(after(&mut b, 1_500), "large", "{key}");
     }
 }
 
 #[test]
-fn it_waits_aside_however_long_another_tenant_has_waited_for_its_turn() {
-    for (key, earlier) in SHARED.into_iter().flat_map(|it| [(it, 2), (it, 12)]) {
-        let mut b = throttled(&format!("api:10/1000{key}"));
-        b.send(&vec![costing("own", 10).weight(20); earlier]);
-        b.send(&[costing("large", 11).weight(20)]);
-        b.send(&[costing("cheap", 1).key("other")]);
+fn each_of_many_keeps_its_error_and_neither_a_worker_nor_a_get_stops_at_them() {
+    for (key, has_worker) in SHARED.into_iter().flat_map(|it| [(it, true), (it, false)]) {
+        let mut b = with_dead_letters(&format!("api:10/1000{key}"));
+        let names = Vec::from_iter((0..3_000).map(|it| format!("large{it}")));
+        b.send(&Vec::from_iter(names.iter().map(|it| costing(it, 11))));
+        b.send(&[costing("own", 1)]);
+        if has_worker {
+            b.worker("w", "jobs", Some(1));
+            assert_eq!(after(&mut b, 10), "own", "{key}");
+        } else {
+            assert_eq!(b.get(CLIENT, "jobs").0, "own", "{key}");
+        }
+        b.advance(10);
+        assert_eq!(b.held("jobs.dlq"), (3_000, 0), "{key}");
+        for name in names.iter().step_by(97) {
+            assert!(cause(&mut b, name).unwrap().error.is_some(), "{name}");
+        }
+    }
+}
+
+#[test]
+fn an_override_decides_in_place_of_the_declared_limit() {
+    for key in SHARED {
+        let mut b = with_dead_letters(&format!("api:10/1000{key}"));
         b.worker("w", "jobs", None);
-        let order = after(&mut b, 20_000);
-        assert!(order.ends_with("cheap large"), "{key:?}: {order}");
+        set_override(&mut b, key, 20);
+        b.send(&[costing("large", 21), costing("fits", 20)]);
+        assert_eq!(after(&mut b, 1), "fits", "{key}");
+        set_override(&mut b, key, 5);
+        b.send(&[costing("medium", 6)]);
+        assert_eq!(after(&mut b, 5_000), "", "{key}");
+        assert_eq!(b.held("jobs.dlq"), (2, 0), "{key}");
+    }
+}
+
+#[test]
+fn it_only_waits_for_the_limit_of_another_queue() {
+    for key in SHARED {
+        let mut b = with_dead_letters(&format!("api:20/1000{key}"));
+        add_queue(&mut b, "strict", &format!("api:10/1000{key}"));
+        b.worker("w", "jobs", None);
+        b.send(&[costing("large", 11), costing("own", 1)]);
+        assert_eq!(after(&mut b, 10_000), "own", "{key}");
+        assert_eq!(reported(&mut b), Some(("large".to_owned(), 11, 10)));
+        assert_eq!(b.held("jobs.dlq"), (0, 0), "{key}");
+        b.change("strict", "throttles=null").unwrap();
+        assert_eq!(after(&mut b, 1_100), "large", "{key}");
+        assert_eq!(reported(&mut b), None);
+    }
+}
+
+#[test]
+fn it_waits_in_a_queue_without_a_target_and_after_an_exchange_has_returned_it() {
+    for target in ["", "dead-letter-exchange= dead-letter-routing-key=jobs"] {
+        let mut b =
+            Broker::with_settings(&format!("cost-header=cost throttles=api:10/1000 {target}"));
+        b.worker("w", "jobs", None);
+        b.send(&[costing("large", 11), costing("own", 1)]);
+        assert_eq!(after(&mut b, 10_000), "own", "{target}");
+        assert_eq!(b.held("jobs"), (1, 1), "{target}");
+        let arrived = b.read_ledger("jobs").unwrap().ledger.arrived;
+        assert_eq!(arrived, 2 + u64::from(!target.is_empty()));
+        let faults = b.call(SampleThrottleFaults { from: 0 }).part;
+        assert!(faults[0].above_limit.is_some(), "{target}");
     }
 }
 
@@ -98,59 +179,7 @@ fn the_next_job_of_its_bucket_takes_its_place_at_a_throttle_of_the_whole_queue()
 }
 
 #[test]
-fn it_does_not_wait_for_a_tenant_that_a_higher_priority_holds_back() {
-    let mut b = throttled("api:10/1000:to max-priority=1");
-    let urgent = |name, cost| Msg {
-        priority: 1,
-        ..costing(name, cost)
-    };
-    b.worker("w", "jobs", None);
-    b.send(&[costing("first", 10)]);
-    b.send(&[costing("own", 10)]);
-    b.send(&[costing("cheap", 1).key("other")]);
-    b.send(&vec![urgent("own", 10); 10]);
-    b.send(&[urgent("large", 11)]);
-    b.send(&vec![urgent("own", 10); 20]);
-    let order = after(&mut b, 20_000);
-    assert!(
-        order.contains("large") && !order.contains("cheap"),
-        "{order}"
-    );
-}
-
-#[test]
-fn it_waits_for_only_one_reservation_of_a_tenant_whose_workers_hang() {
-    let throttle = "api:10/1000:to";
-    let mut b = throttled(throttle);
-    add_queue(&mut b, "idle", throttle);
-    b.worker("w", "jobs", Some(2));
-    b.send(&["first", "next"].map(|it| costing(it, 10).key("other")));
-    b.send(&[job("free").key("other").header("to", "y")]);
-    b.send(&[Msg {
-        queue: "idle".to_owned(),
-        ..costing("large", 11)
-    }]);
-    let order = [3_900, 600].map(|ms| after(&mut b, ms));
-    assert_eq!(order, ["first free", "large"]);
-}
-
-#[test]
-fn its_ticket_holds_back_its_own_tenant_until_another_arrives() {
-    for key in SHARED {
-        let mut b = throttled(&format!("api:10/1000{key}"));
-        b.worker("w", "jobs", None);
-        b.send(&[costing("first", 1), costing("large", 11), costing("own", 1)]);
-        assert_eq!(after(&mut b, 500), "first", "{key}");
-        assert_eq!(reported(&mut b), Some(("large".to_owned(), 11, 10)));
-        b.send(&[costing("new", 1).key("other")]);
-        let mut names = Vec::from_iter(after(&mut b, 1).split(' ').map(str::to_owned));
-        names.sort_unstable();
-        assert_eq!(names, ["new", "own"], "{key}");
-    }
-}
-
-#[test]
-fn it_can_be_cancelled_removed_or_replaced_while_it_waits_aside() {
+fn it_can_be_cancelled_removed_or_replaced_while_it_waits() {
     let removals: [fn(&mut Broker); 3] = [
         |b| _ = b.act("large", Action::Cancel { force: false }).unwrap(),
         |b| assert_eq!(b.remove_matching(&Filter::default(), false).0, 1),
@@ -195,17 +224,7 @@ fn a_waiting_job_lets_other_tenants_pass_once_the_limit_is_below_its_cost() {
         b.send(&[costing("cheap", 5).key("other")]);
         assert_eq!(after(&mut b, 100), "", "{key}");
         if by_override {
-            let entry = ThrottleOverride {
-                throttle: "api".to_owned(),
-                bucket: Vec::from_iter((!key.is_empty()).then(|| "x".to_owned())),
-                limits: vec![ThrottleLimit {
-                    max_deliveries: 10,
-                    window_ms: 1_000,
-                }],
-                counts: Some(ThrottleUnit::Cost),
-            };
-            let vhost = VhostId::DEFAULT;
-            b.call(SetThrottleOverride { vhost, entry }).unwrap();
+            set_override(&mut b, key, 10);
         } else {
             b.change("jobs", &format!("throttles=api:10/1000{key}"))
                 .unwrap();
@@ -214,24 +233,6 @@ fn a_waiting_job_lets_other_tenants_pass_once_the_limit_is_below_its_cost() {
             after(&mut b, 900),
             "cheap",
             "{key}, override: {by_override}"
-        );
-    }
-}
-
-#[test]
-fn two_tenants_with_only_such_jobs_take_turns() {
-    for (key, weight) in [(SHARED[0], 1), (SHARED[0], 3), (SHARED[1], 1)] {
-        let mut b = throttled(&format!("api:10/1000{key}"));
-        b.send(&["a1", "a2", "a3"].map(|it| costing(it, 11).key("a").weight(weight)));
-        b.send(&["b1", "b2"].map(|it| costing(it, 11).key("b")));
-        b.worker("w", "jobs", None);
-        let tenants =
-            [1, 1_000, 1_000, 1_000].map(|ms| after(&mut b, ms).replace(['1', '2', '3'], ""));
-        let turns = tenants.iter().filter(|it| *it == "b").count();
-        assert_eq!(
-            (tenants.concat().len(), turns),
-            (4, 2),
-            "{key}: {tenants:?}"
         );
     }
 }

@@ -97,27 +97,25 @@ fn a_retry_is_charged_and_an_unsent_delivery_is_refunded() {
 }
 
 #[test]
-fn a_job_above_the_limit_goes_alone_and_counts_fully_in_a_higher_limit() {
-    for key in KEYS {
-        let mut b = throttled(&format!("api:10/100,50/1000{key}"));
-        b.worker("w", "jobs", None);
-        let jobs = [
-            ("a", 1),
-            ("b", 45),
-            ("c", 4),
-            ("d", 1),
-            ("e", u64::MAX),
-            ("f", 1),
-        ];
-        b.send(&jobs.map(|(name, cost)| costing(name, cost)));
-        let order = [99, 100, 800, 1_000, 1_000, 1].map(|ms| after(&mut b, ms));
-        assert_eq!(order, ["a", "b", "c", "d", "e", "f"], "{key}");
-        let (fault, name) = faults(&mut b).above_limit.unwrap();
-        assert_eq!(
-            (fault.deliveries, fault.message, &*name),
-            (2, b.id("e"), "api")
-        );
-    }
+fn a_job_above_its_tenants_limit_goes_alone_and_counts_fully_in_a_higher_limit() {
+    let mut b = throttled("api:10/100,50/1000:fairness-key");
+    b.worker("w", "jobs", None);
+    let jobs = [
+        ("a", 1),
+        ("b", 45),
+        ("c", 4),
+        ("d", 1),
+        ("e", u64::MAX),
+        ("f", 1),
+    ];
+    b.send(&jobs.map(|(name, cost)| costing(name, cost)));
+    let order = [99, 100, 800, 1_000, 1_000, 1].map(|ms| after(&mut b, ms));
+    assert_eq!(order, ["a", "b", "c", "d", "e", "f"]);
+    let (fault, name) = faults(&mut b).above_limit.unwrap();
+    assert_eq!(
+        (fault.deliveries, fault.message, &*name),
+        (2, b.id("e"), "api")
+    );
 }
 
 #[test]

@@ -168,7 +168,14 @@ impl Producer {
                 true => Costs::Mixed,
                 false => Costs::Cheap,
             };
-            let (text, cost) = costs.draw(&mut self.random, history.throttle.limit.max_deliveries);
+            let limit = history.throttle.limit.max_deliveries;
+            let (text, cost) = match costs.draw(&mut self.random, limit) {
+                // The model learns of failures from the worker, which would not get this job.
+                (_, cost) if cost > limit && history.throttle.key == ThrottleKey::None => {
+                    (Some(limit.to_string()), limit)
+                }
+                drawn => drawn,
+            };
             jobs.add_with_cost(&batch, tag, text, PublishItem::default());
             if batch.queue == SOURCE {
                 history

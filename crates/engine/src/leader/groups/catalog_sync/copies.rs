@@ -7,9 +7,9 @@ use tanda_model::cluster::catalog::{ByteLimit, CatalogChanges, Shared, SharedCon
 use tanda_model::{GroupId, ParameterKey, VhostId};
 
 use super::sharing::Sharing;
-use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::store::QueueStore;
 use crate::leader::store::shared_changes::SharedKey;
+use crate::throttle::groups::grantor::Grantor;
 
 /// The catalog as one data group needs it.
 pub(super) struct CatalogCopy<'a> {

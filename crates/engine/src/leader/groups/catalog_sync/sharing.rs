@@ -17,9 +17,9 @@ use crate::leader::context::{Cx, reply_after};
 use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::groups::placement::directory::Directory;
 use crate::leader::groups::placement::locate::Locator;
-use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
+use crate::throttle::groups::grantor::Grantor;
 
 const RETRY_MS: u64 = 100;
 /// The interval of comparisons, and of surveys while no quota limits stored bytes.

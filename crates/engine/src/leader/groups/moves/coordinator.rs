@@ -18,9 +18,9 @@ use crate::leader::context::Cx;
 use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::groups::catalog_sync::sharing::{Sharer, Sharing};
 use crate::leader::groups::placement::directory::{Directory, Placements, has_home};
-use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::store::{QueueStore, messages::Messages};
 use crate::record::catalog::CatalogRecord;
+use crate::throttle::groups::grantor::Grantor;
 
 /// How long a `GroupRequest::Hold` lasts.
 const HOLD_MS: u64 = 60_000;

@@ -2,11 +2,11 @@
 //!
 //! Their sources try again only about once a second, so publishers would take every free place.
 
+use siphasher::sip::SipHasher13;
 use tanda_model::{MessageId, Millis, QueueId};
 
 use super::limits::{BodyLens, PlannedLength};
 use crate::leader::queue::Queue;
-use crate::throttle::recent_tenants::tenant_hash;
 
 /// Any final job can take a free place, so further ones need no reservation of their own.
 const PLACES_MAX: usize = 256;
@@ -20,7 +20,7 @@ pub(crate) struct Reservations(Vec<Place>);
 #[derive(Debug)]
 struct Place {
     job: (QueueId, MessageId),
-    tenant: u32,
+    tenant: u64,
     /// `None` if the job waits only for its tenant's limit.
     body_bytes: Option<u64>,
     ends_at: Millis,
@@ -84,4 +84,8 @@ impl Reservations {
     pub(crate) const fn memory_bytes(&self) -> usize {
         self.0.capacity() * size_of::<Place>()
     }
+}
+
+fn tenant_hash(fairness_key: &str) -> u64 {
+    SipHasher13::new().hash(fairness_key.as_bytes())
 }

@@ -12,9 +12,10 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::lanes::Lanes;
 use crate::leader::queue::lanes::cursor::{LaneCursor, Step};
 use crate::leader::queue::lanes::peek::LanePage;
+use crate::leader::queue::locations::take_slot;
 use crate::leader::queue::throttled::waking::Waker;
 use crate::state::queue::QueueState;
-use crate::state::queue::entries::{Location, Slot};
+use crate::state::queue::entries::Slot;
 use crate::throttle::entry::Scope;
 
 /// The messages that a search visits before it leaves the queue to the other keys.
@@ -128,10 +129,7 @@ impl Trial {
 
     /// Like [`Queue::take_next`]. A trial uses the whole turn of its key.
     pub(crate) fn take(self, queue: &mut Queue) -> Slot {
-        let is_taken = queue.lanes.take_slot(&queue.state.entries, self.slot);
-        assert!(is_taken, "{self:?} has left its lane");
-        queue.state.entries.set_location(self.slot, Location::New);
-        queue.remove_pending(self.slot);
+        take_slot(queue, self.slot);
         if queue.lanes.at(self.turn).is_on_ring() {
             queue.lanes.block(self.turn);
             queue.lanes.unblock(self.turn);

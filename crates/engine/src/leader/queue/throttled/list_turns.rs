@@ -6,9 +6,7 @@ use tanda_model::Millis;
 use super::BucketRef;
 use super::wait_lists::ListKey;
 use crate::leader::queue::Queue;
-use crate::leader::queue::tenants::TenantLimits;
 use crate::state::queue::entries::NIL;
-use crate::throttle::entry::Scope;
 
 /// A job that costs the whole limit takes this many rounds.
 const ROUNDS_MAX: u32 = 256;
@@ -22,31 +20,6 @@ pub(crate) struct ListTurn<'a> {
 }
 
 impl ListTurn<'_> {
-    /// Whether only the turns of other lanes keep the lane's next job from the bucket.
-    pub(crate) fn is_coming(queue: &Queue, hold: BucketRef, lane: u32) -> bool {
-        let Some(state) = queue.lanes.lane(lane).filter(|it| it.pending() > 0) else {
-            return false;
-        };
-        let Queue { throttled, .. } = queue;
-        let priority = queue.keys.priority(lane);
-        let is_next = match throttled.lists.find(ListKey::of(hold, lane)) {
-            Some(list) => {
-                let it = throttled.lists.at(list);
-                (it.next != NIL || it.woken > it.unreserved)
-                    && !throttled.is_outranked(hold, priority)
-            }
-            None if state.ready() == 0 => false,
-            None if state.is_blocked() => {
-                (throttled.wait(hold, priority)).is_some_and(|it| it.lanes.contains(&lane))
-            }
-            None => {
-                (throttled.applying()).any(|it| it == (hold.throttle, Scope::Queue))
-                    && (queue.lanes.ring_fronts()).all(|it| queue.keys.priority(it) <= priority)
-            }
-        };
-        is_next && TenantLimits(queue).free_slots_of(&queue.keys.at(lane).name) > 0
-    }
-
     /// Call when a woken message has returned to the list, which may have left its ring meanwhile.
     pub(crate) fn keep(self, has_paid: bool) {
         let throttled = &mut self.queue.throttled;

@@ -7,12 +7,10 @@ use std::collections::BTreeMap;
 
 use tanda_model::{GroupId, Millis};
 
-use super::allotments::WINDOW_MS_MAX;
-
 /// What one token adds to the level of a group with one queue. Small numbers divide it evenly.
 const LEVEL_PER_TOKEN: u128 = 720_720;
 /// A group that has filled a window does not ask until that window has passed.
-const RECENT_MS: u64 = WINDOW_MS_MAX + 1_000;
+const RECENT_MS: u64 = 4_000;
 
 /// By bucket. A line begins when a data group first has to wait.
 #[derive(Debug, Default)]
@@ -28,11 +26,11 @@ struct Line {
 
 /// One group in a line.
 #[derive(Debug)]
-pub(crate) struct Place {
-    pub(crate) group: GroupId,
-    pub(crate) queues: u32,
+struct Place {
+    group: GroupId,
+    queues: u32,
     /// The others no longer wait for the group unless it asks again before this time.
-    pub(crate) waits_until: Millis,
+    waits_until: Millis,
     level: u128,
 }
 
@@ -74,15 +72,10 @@ impl Lines {
         line.places.sort_by_key(|it| it.group == group);
     }
 
-    /// The groups that wait for a bucket, or were served recently.
-    pub(crate) fn recent(&self, now: Millis, bucket: u32) -> impl Iterator<Item = &Place> {
-        let places = self.0.get(&bucket).into_iter().flat_map(|it| &it.places);
-        places.filter(move |it| it.is_recent(now))
-    }
-
     /// Ends the unused lines, and returns their buckets.
     pub(crate) fn expire(&mut self, now: Millis) -> Vec<u32> {
-        let is_needed = |it: &Place| !it.group.is_meta() && it.is_recent(now);
+        let is_needed =
+            |it: &Place| !it.group.is_meta() && now < it.waits_until.after_ms(RECENT_MS);
         let unused = self
             .0
             .extract_if(.., |_, line| !line.places.iter().any(is_needed));
@@ -90,7 +83,7 @@ impl Lines {
     }
 
     /// A bucket with a line must be kept, although its history may be empty between two turns.
-    pub(super) fn has(&self, bucket: u32) -> bool {
+    pub(crate) fn has(&self, bucket: u32) -> bool {
         self.0.contains_key(&bucket)
     }
 
@@ -110,11 +103,5 @@ impl Line {
                 level: self.level,
             }),
         });
-    }
-}
-
-impl Place {
-    fn is_recent(&self, now: Millis) -> bool {
-        now < self.waits_until.after_ms(RECENT_MS)
     }
 }

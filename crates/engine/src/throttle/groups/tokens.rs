@@ -1,22 +1,16 @@
 //! The tokens of a data group. Unless the group owns a throttle, its buckets have capacity only
-//! while they hold tokens from the meta group (docs/development/internals/groups.md).
+//! while they hold tokens from the meta group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::cluster::allotment::{Allotment, AllotmentAsk};
-use tanda_model::cluster::call::CallKind;
-use tanda_model::cluster::throttle::{
-    AllotmentRequest, Grant, GrantRequest, NextJob, TokenRequest,
-};
+use tanda_model::cluster::throttle::{Grant, GrantRequest, TokenRequest};
 use tanda_model::{GroupId, KeyPart, Millis, ThrottleLimit};
 
-use super::allotments::Allotments;
-use super::availability::Availability;
 use super::lead::Lead;
-use super::recent_tenants::RecentTenants;
-use super::registry::Throttles;
 use super::request_parts::RequestParts;
 use super::term::Delays;
+use crate::throttle::availability::Availability;
+use crate::throttle::registry::Throttles;
 
 /// Unused tokens go back after this time, because other groups may need them.
 const KEEP_MS: u64 = 50;
@@ -28,7 +22,6 @@ const ASKS_MAX: usize = 4096;
 
 #[derive(Debug, Default)]
 pub(crate) struct Tokens {
-    pub(crate) allotments: Allotments,
     pub(crate) delays: Delays,
     pub(crate) lead: Lead,
     /// By bucket, the open charges of the previous leader.
@@ -37,7 +30,7 @@ pub(crate) struct Tokens {
     recalled: BTreeSet<u32>,
     /// The term of the request in flight.
     term_ms: u64,
-    /// The other buckets that have tokens or want some. Such a bucket is never dropped.
+    /// The buckets that have tokens or want some. Such a bucket is never dropped.
     supplies: BTreeMap<u32, Supply>,
     /// When to look at a bucket again.
     timers: BTreeSet<(Millis, u32)>,
@@ -49,15 +42,18 @@ pub(crate) struct Tokens {
     /// The grantor may not know the present declarations.
     must_declare: bool,
     /// By name, the signatures with which other groups declare throttles.
-    pub(super) foreign: BTreeMap<String, Vec<Vec<KeyPart>>>,
+    pub(crate) foreign: BTreeMap<String, Vec<Vec<KeyPart>>>,
+    /// The limits for which the grantor has refused a job, by throttle. Such jobs return to the
+    /// front of their lane, so one answer must cover them all.
+    pub(crate) foreign_limits: BTreeMap<u32, ThrottleLimit>,
+    /// Limits have changed since the request in flight was sent.
+    has_stale_ask: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Supply {
     /// The size of the next ask. It doubles while the bucket uses all that it gets.
     demand: u32,
-    /// The last ask got less than it wanted.
-    is_short: bool,
     /// The last answer was [`Grant::AboveLimit`].
     is_above_limit: bool,
     state: State,
@@ -79,7 +75,7 @@ enum State {
 }
 
 impl Tokens {
-    pub(super) fn available(&self, bucket: u32, now: Millis) -> u64 {
+    pub(crate) fn available(&self, bucket: u32, now: Millis) -> u64 {
         match self.supplies.get(&bucket).map(|it| it.state) {
             Some(State::Holding {
                 count, used, until, ..
@@ -89,7 +85,7 @@ impl Tokens {
     }
 
     /// Whether the bucket has tokens for a job of this amount.
-    pub(super) fn covers(&self, bucket: u32, now: Millis, amount: u32) -> bool {
+    pub(crate) fn covers(&self, bucket: u32, now: Millis, amount: u32) -> bool {
         let left = self.available(bucket, now);
         left == u64::from(amount) || left > amount.into() && !self.is_above_limit(bucket)
     }
@@ -101,7 +97,7 @@ impl Tokens {
             .is_some_and(|it| it.is_above_limit)
     }
 
-    pub(super) fn on_used(&mut self, bucket: u32, amount: u32) {
+    pub(crate) fn on_used(&mut self, bucket: u32, amount: u32) {
         if let Some(State::Holding { count, used, .. }) =
             self.supplies.get_mut(&bucket).map(|it| &mut it.state)
         {
@@ -110,7 +106,7 @@ impl Tokens {
     }
 
     /// `None` unless the bucket's unsent deliveries have single-use tokens.
-    pub(super) fn send_by(&self, bucket: u32) -> Option<Millis> {
+    pub(crate) fn send_by(&self, bucket: u32) -> Option<Millis> {
         let State::Holding { send_by, .. } = self.supplies.get(&bucket)?.state else {
             return None;
         };
@@ -118,7 +114,7 @@ impl Tokens {
     }
 
     /// The next ask follows the used tokens, so it shrinks to what the group can send in time.
-    pub(super) fn on_refunded(&mut self, bucket: u32, amount: u32) {
+    pub(crate) fn on_refunded(&mut self, bucket: u32, amount: u32) {
         if let Some(State::Holding { used, .. }) =
             self.supplies.get_mut(&bucket).map(|it| &mut it.state)
         {
@@ -139,27 +135,19 @@ impl Tokens {
         self.foreign.keys().map(String::as_str)
     }
 
+    /// Call when a declaration or an override has changed in any group.
+    pub(crate) fn forget_limits(&mut self) {
+        self.foreign_limits.clear();
+        self.has_stale_ask = true;
+    }
+
     /// Moves a bucket on to its next state, and returns whether it must be kept.
-    pub(super) fn follow(&mut self, now: Millis, bucket: u32, mut need: Need) -> bool {
-        need.sole_limit
-            .take_if(|_| !self.delays.allow_allotment(need.throttle));
-        if self.allotments.follow(now, bucket, need) {
-            return true;
-        }
+    pub(crate) fn follow(&mut self, now: Millis, bucket: u32, need: Need) -> bool {
         let supply = self.supplies.get(&bucket).copied();
         let mut demand = supply.map_or(1, |it| it.demand);
-        // Renewals cost calls, so only a bucket that has reached its limit gets an allotment.
-        let is_at_limit = !need.has_capacity || supply.is_some_and(|it| it.is_short);
-        let allotted = (need.has_waiters && is_at_limit)
-            .then(|| self.allotments.possible_limit(now, need))
-            .flatten();
         match supply.map(|it| it.state) {
             Some(State::Asking) => return true,
-            Some(State::Waiting { until })
-                if now < until && need.has_waiters && allotted.is_none() =>
-            {
-                return true;
-            }
+            Some(State::Waiting { until }) if now < until && need.has_waiters => return true,
             Some(State::Holding { .. })
                 if need.has_unsent || self.covers(bucket, now, need.cost.unwrap_or(1)) =>
             {
@@ -181,24 +169,25 @@ impl Tokens {
             }
             Some(State::Waiting { .. }) | None => {}
         }
-        if let Some(limit) = allotted {
-            self.allotments.begin(now, bucket, limit, demand);
-        } else if need.has_waiters && need.has_capacity && !need.has_unsent {
-            // The deliveries of a former allotment go first, because they have a shorter term.
-            let supply = Supply {
-                demand: need
-                    .cost
-                    .map_or_else(|| demand.min(ASK_TOKENS_MAX), |it| it.max(demand)),
-                is_short: false,
-                is_above_limit: false,
-                state: State::Asking,
-            };
-            self.supplies.insert(bucket, supply);
-            self.wanted.insert(bucket);
-            return true;
+        if !need.has_waiters {
+            self.supplies.remove(&bucket);
+            return false;
         }
-        self.supplies.remove(&bucket);
-        allotted.is_some()
+        // The deliveries of a former owner go first, because they have a shorter term.
+        let asks = need.has_capacity && !need.has_unsent;
+        self.wanted.extend(asks.then_some(bucket));
+        let supply = Supply {
+            demand: (need.cost).map_or_else(|| demand.min(ASK_TOKENS_MAX), |it| it.max(demand)),
+            is_above_limit: false,
+            // A group that has filled its window keeps its demand for its next turn.
+            state: if asks {
+                State::Asking
+            } else {
+                State::Waiting { until: now }
+            },
+        };
+        self.supplies.insert(bucket, supply);
+        true
     }
 
     /// Whether a request for tokens is in flight or about to be sent.
@@ -207,33 +196,28 @@ impl Tokens {
             .as_ref()
             .is_some_and(|(buckets, _)| !buckets.is_empty())
             || !self.wanted.is_empty() && self.retry_at.is_none()
-            || self.allotments.is_growing()
     }
 
     pub(crate) fn next_time(&self) -> Option<Millis> {
         let timer = self.timers.first().map(|it| it.0);
-        let times = [timer, self.retry_at, self.allotments.next_time()];
-        times.into_iter().flatten().min()
+        timer.into_iter().chain(self.retry_at).min()
     }
 
-    pub(super) fn memory_bytes(&self) -> usize {
-        self.supplies.len() * 96 + self.allotments.memory_bytes()
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.supplies.len() * 96
     }
 }
 
 /// What a bucket needs of its tokens.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Need {
-    pub(super) throttle: u32,
-    /// See `Availability::sole_limit`.
-    pub(super) sole_limit: Option<ThrottleLimit>,
+pub(crate) struct Need {
     /// If the throttle counts cost, the amount of the next job.
-    pub(super) cost: Option<u32>,
-    pub(super) has_waiters: bool,
+    pub(crate) cost: Option<u32>,
+    pub(crate) has_waiters: bool,
     /// This group's own deliveries leave room in the windows.
-    pub(super) has_capacity: bool,
+    pub(crate) has_capacity: bool,
     /// A delivery has a permit and has not been sent.
-    pub(super) has_unsent: bool,
+    pub(crate) has_unsent: bool,
 }
 
 impl Throttles {
@@ -250,6 +234,7 @@ impl Throttles {
     pub(crate) fn redeclare(&mut self) {
         if let Some(tokens) = &mut self.tokens {
             tokens.must_declare = true;
+            tokens.forget_limits();
         }
     }
 
@@ -257,6 +242,7 @@ impl Throttles {
         let Some(tokens) = &mut self.tokens else {
             return;
         };
+        tokens.forget_limits();
         let mut names = BTreeSet::from_iter(core::mem::take(&mut tokens.foreign).into_keys());
         for (name, signature) in throttles {
             names.insert(name.clone());
@@ -270,7 +256,6 @@ impl Throttles {
         &mut self,
         now: Millis,
         group: GroupId,
-        next_job: impl Fn(&Self, u32) -> Option<NextJob>,
     ) -> Option<GrantRequest> {
         while let tokens = self.tokens.as_mut()?
             && let Some((at, bucket)) = tokens.timers.first().copied().filter(|it| it.0 <= now)
@@ -300,6 +285,7 @@ impl Throttles {
         let term_ms = it.delays.term_ms(throttles);
         it.term_ms = term_ms;
         it.recalled.clear();
+        it.has_stale_ask = false;
         let asks = buckets.iter().zip(demands).map(|(&bucket, demand)| {
             let needed = Availability::new(self, bucket, now).next_needed();
             RequestParts(self).ask(bucket, demand.max(needed))
@@ -313,6 +299,7 @@ impl Throttles {
         let queues = buckets
             .iter()
             .map(|at| self.buckets.at(*at).waiting_queues());
+        let jobs = (buckets.iter()).map(|at| Availability::new(self, *at, now).next_job());
         let declared = self
             .iter()
             .take_while(|_| must_declare)
@@ -321,45 +308,10 @@ impl Throttles {
             tokens: request,
             term_ms,
             queues: queues.collect(),
-            jobs: buckets.iter().map(|at| next_job(self, *at)).collect(),
+            jobs: jobs.collect(),
             cursors: RequestParts(self).cursors(&buckets),
             replaceable: declared.map(|(_, it)| it.rules.replaceable()).collect(),
         })
-    }
-
-    /// The next request for allotments, if one is due.
-    pub(crate) fn take_allotment_request(
-        &mut self,
-        now: Millis,
-        group: GroupId,
-    ) -> Option<CallKind> {
-        let due = self
-            .tokens
-            .as_mut()?
-            .allotments
-            .take_due(now, &self.buckets);
-        let tokens = self.tokens.as_ref().filter(|_| !due.is_empty())?;
-        let asks = due.iter().map(|(bucket, it)| AllotmentAsk {
-            ask: RequestParts(self).ask(*bucket, it.wanted),
-            limit: it.limit,
-            held: it.held,
-        });
-        let queues = due.iter().map(|it| self.buckets.at(it.0).waiting_queues());
-        Some(CallKind::Allotments(AllotmentRequest {
-            group,
-            asks: asks.zip(queues).collect(),
-            call_ms: tokens.delays.call_ms,
-        }))
-    }
-
-    /// Takes the grantor's answers about allotments; none if the call has failed.
-    pub(crate) fn on_allotted(&mut self, now: Millis, answers: Vec<Allotment>) {
-        let Some(it) = &mut self.tokens else { return };
-        if let Some(asked_at) = it.allotments.asked_at().filter(|_| !answers.is_empty()) {
-            it.delays.on_call(now, asked_at);
-        }
-        let buckets = it.allotments.on_answers(now, answers, &self.buckets);
-        self.follow_buckets(now, buckets);
     }
 
     /// Takes the grantor's answer; `None` if there was none.
@@ -380,59 +332,46 @@ impl Throttles {
             .chain(core::iter::repeat(Grant::Wait { ms: RETRY_MS }));
         // A message with several buckets needs its first token until it has the last.
         let keep_ms = KEEP_MS.max((it.delays.calls_per_message() + 1) * asked_at.until(now));
-        let mut out_of_buckets = Vec::new();
-        let mut refused = Vec::new();
-        let mut busy = Vec::new();
-        for (bucket, grant) in buckets.iter().zip(grants) {
-            let (state, until) = match grant {
-                Grant::Tokens { id, count } | Grant::AboveLimit { id, count } => {
-                    let until = asked_at.after_ms(it.term_ms).min(now.after_ms(keep_ms));
-                    (
-                        State::Holding {
-                            id,
-                            count,
-                            used: 0,
-                            send_by: asked_at.after_ms(2 * it.term_ms),
-                            until,
-                        },
-                        until,
-                    )
+        let answers = Vec::from_iter(buckets.iter().copied().zip(grants));
+        for &(bucket, grant) in &answers {
+            let until = match grant {
+                Grant::Tokens { .. } | Grant::AboveLimit { .. } => {
+                    asked_at.after_ms(it.term_ms).min(now.after_ms(keep_ms))
                 }
                 Grant::Wait { ms } => {
-                    refused.push(*bucket);
                     // The next ask takes as long to arrive as this one did.
                     let left_ms = now.until(asked_at.after_ms(ms));
-                    let until = now.after_ms(left_ms.clamp(ms.min(RETRY_MS), WAIT_MS_MAX));
-                    (State::Waiting { until }, until)
+                    now.after_ms(left_ms.clamp(ms.min(RETRY_MS), WAIT_MS_MAX))
                 }
-                Grant::Busy(limit) => {
-                    busy.push((*bucket, limit));
-                    // The job leaves, so the next request is for another.
-                    let until = now.after_ms(1);
-                    (State::Waiting { until }, until)
-                }
-                Grant::OutOfBuckets => {
-                    out_of_buckets.push(self.buckets.at(*bucket).throttle);
-                    let until = now.after_ms(WAIT_MS_MAX);
-                    (State::Waiting { until }, until)
-                }
+                // The job leaves, so the next request is for another.
+                Grant::Excluded(_) => now.after_ms(1),
+                Grant::OutOfBuckets => now.after_ms(WAIT_MS_MAX),
             };
-            it.timers.insert((until, *bucket));
-            if let Some(supply) = it.supplies.get_mut(bucket) {
-                supply.is_short =
-                    !matches!(grant, Grant::Tokens { count, .. } if count >= supply.demand);
-                supply.is_above_limit = matches!(grant, Grant::AboveLimit { .. });
-                supply.state = state;
+            it.timers.insert((until, bucket));
+            let Some(supply) = it.supplies.get_mut(&bucket) else {
+                continue;
+            };
+            supply.is_above_limit = matches!(grant, Grant::AboveLimit { .. });
+            supply.state = State::Waiting { until };
+            if let Grant::Tokens { id, count } | Grant::AboveLimit { id, count } = grant {
+                let send_by = asked_at.after_ms(2 * it.term_ms);
+                supply.state = State::Holding {
+                    id,
+                    count,
+                    used: 0,
+                    until,
+                    send_by,
+                };
+            } else if let (Grant::Excluded(limit), false) = (grant, it.has_stale_ask) {
+                (it.foreign_limits).insert(self.buckets.at(bucket).throttle, limit);
             }
         }
-        for throttle in out_of_buckets {
-            self.on_out_of_buckets(throttle, now);
-        }
-        for bucket in refused {
-            self.on_used_elsewhere(bucket, now);
-        }
-        for (bucket, limit) in busy {
-            RecentTenants::on_busy(self, bucket, limit);
+        for (bucket, grant) in answers {
+            if let Grant::Wait { .. } = grant {
+                self.on_used_elsewhere(bucket, now);
+            } else if grant == Grant::OutOfBuckets {
+                self.on_out_of_buckets(self.buckets.at(bucket).throttle, now);
+            }
         }
         self.follow_buckets(now, buckets);
         self.reviews.begin();

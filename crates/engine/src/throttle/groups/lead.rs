@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 
 use tanda_model::{Millis, ThrottleLimit};
 
-use super::allotments::WINDOW_MS_MAX;
-use super::history::{History, NextAvailable};
-use super::overrides::BucketLimits;
+use crate::throttle::history::{History, NextAvailable};
+use crate::throttle::overrides::BucketLimits;
 
 /// Leaves most of a term for a slow commit.
 const LEAD_MS_MAX: u64 = 250;
+/// A longer window loses little to a commit, and gets no lead.
+const WINDOW_MS_MAX: u64 = 3_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Lead {
@@ -25,12 +26,12 @@ pub(crate) struct Lead {
 
 impl Lead {
     /// No delivery of the last window was faster, so the times of leases keep the limit too.
-    pub(super) fn ms(&self) -> u64 {
+    pub(crate) fn ms(&self) -> u64 {
         let shortest_ms = self.shortest_ms.iter().flatten().min();
         shortest_ms.map_or(0, |ms| LEAD_MS_MAX.min(*ms))
     }
 
-    pub(super) fn on_leased(&mut self, now: Millis) {
+    pub(crate) fn on_leased(&mut self, now: Millis) {
         while let Some(first) = self.send_times.first_entry()
             && *first.get() <= now
         {
@@ -53,39 +54,30 @@ impl Lead {
     }
 }
 
-/// The capacity that an owned or allotted bucket will have when a new lease is committed.
+/// The capacity that an owned bucket will have when a new lease is committed.
 #[derive(Clone, Copy)]
-pub(super) struct LeadCapacity<'a> {
-    pub(super) history: &'a History,
-    pub(super) limits: BucketLimits<'a>,
-    /// The most that this group may use of a limit.
-    pub(super) tokens: u64,
+pub(crate) struct LeadCapacity<'a> {
+    pub(crate) history: &'a History,
+    pub(crate) limits: BucketLimits<'a>,
     /// This leader has measured the commits of all deliveries since then.
-    pub(super) since: Millis,
-    pub(super) now: Millis,
-    pub(super) lead_ms: u64,
+    pub(crate) since: Millis,
+    pub(crate) now: Millis,
+    pub(crate) lead_ms: u64,
 }
 
 impl LeadCapacity<'_> {
-    pub(super) fn available(self) -> u64 {
+    pub(crate) fn available(self) -> u64 {
         let left = self.limits.iter().map(|it| {
             let counted = self.history.counted(*it, self.send_at(*it));
-            self.tokens.min(it.max_deliveries).saturating_sub(counted)
+            it.max_deliveries.saturating_sub(counted)
         });
         left.min().unwrap_or(u64::MAX)
     }
 
-    pub(super) fn next_available(self, amount: u64) -> NextAvailable {
+    pub(crate) fn next_available(self, amount: u64) -> NextAvailable {
         let next = self.limits.iter().map(|it| {
-            // Only an amount above the limit itself may go alone in an empty window.
-            if self.tokens < amount.min(it.max_deliveries) {
-                return NextAvailable::OnRelease;
-            }
             let send_at = self.send_at(*it);
-            match self
-                .history
-                .next_within(*it, self.tokens.min(it.max_deliveries), amount, send_at)
-            {
+            match self.history.next_within(*it, amount, send_at) {
                 NextAvailable::At(at) => NextAvailable::At(self.now.after_ms(send_at.until(at))),
                 next @ (NextAvailable::Now | NextAvailable::OnRelease) => next,
             }
@@ -94,7 +86,7 @@ impl LeadCapacity<'_> {
     }
 
     /// Whether the next delivery has no capacity yet, so that the node may have to hold it.
-    pub(super) fn is_early(self, amount: u32) -> bool {
+    pub(crate) fn is_early(self, amount: u32) -> bool {
         Self { lead_ms: 0, ..self }.next_available(amount.into()) != NextAvailable::Now
     }
 

@@ -5,15 +5,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::cluster::call::{Order, ReturnKind};
-use tanda_model::cluster::throttle::{GrantRequest, HistoryChunk, HistoryCursor, ThrottleId};
+use tanda_model::cluster::call::ReturnKind;
+use tanda_model::cluster::throttle::{
+    GrantRequest, HistoryChunk, HistoryCursor, TenantCost, ThrottleId,
+};
 use tanda_model::{GroupId, Millis};
 
-use super::Granting;
-use crate::leader::context::Cx;
-use crate::leader::groups::calls::CallPurpose;
+use super::grantor::Granting;
+use super::history_transfer::HistoryTransfer;
 use crate::throttle::entry::Ownership;
-use crate::throttle::transfer::HistoryTransfer;
 
 /// An owner keeps a throttle that no group declares for this long, since consumers reconnect.
 const UNDECLARED_MS: u64 = 10_000;
@@ -39,22 +39,30 @@ impl Recalls {
     }
 }
 
+/// Asks an owner for a chunk of a throttle's history.
+pub(crate) struct Recall {
+    pub(crate) throttle: u32,
+    pub(crate) id: ThrottleId,
+    pub(crate) owner: GroupId,
+    pub(crate) from: HistoryCursor,
+}
+
 /// The meta group's side.
 pub(crate) struct Delegator<'a>(pub(crate) Granting<'a>);
 
 impl Delegator<'_> {
     /// Answers with the throttles that the group may own, and with tokens of the others.
-    pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, mut request: GrantRequest) -> ReturnKind {
-        let is_unknown = self.0.take_reports(cx, &mut request);
-        let chunks = self.delegate(cx, &request);
-        ReturnKind::Delegated(self.0.grant_all(cx, &request), is_unknown, chunks)
+    pub(crate) fn on_request(
+        &mut self,
+        mut request: GrantRequest,
+        costs: &[TenantCost],
+    ) -> ReturnKind {
+        let is_unknown = self.0.take_reports(&mut request);
+        let chunks = self.delegate(&request);
+        ReturnKind::Delegated(self.0.grant_all(&request, costs), is_unknown, chunks)
     }
 
-    fn delegate(
-        &mut self,
-        cx: &mut Cx<'_>,
-        request: &GrantRequest,
-    ) -> Vec<(ThrottleId, HistoryChunk)> {
+    fn delegate(&mut self, request: &GrantRequest) -> Vec<(ThrottleId, HistoryChunk)> {
         let group = request.tokens.group;
         let asks = request.tokens.asks.iter();
         let asked: BTreeSet<_> = asks.filter_map(|it| self.0.declared(it)).collect();
@@ -72,28 +80,33 @@ impl Delegator<'_> {
             reads += usize::from(it.buckets > 0);
             let id = it.id();
             if it.owner().is_none() {
-                self.set_owner(cx, throttle, group);
+                self.set_owner(throttle, group);
             }
             let cursor = request.cursors.iter().find(|it| it.0 == id);
             let from = cursor.map(|it| it.1).unwrap_or_default();
-            chunks.push((id, read(&mut self.0, cx.now, throttle, from)));
+            chunks.push((id, read(&mut self.0, throttle, from)));
         }
         chunks
     }
 
-    pub(crate) fn run_recalls(&mut self, cx: &mut Cx<'_>) {
+    pub(crate) fn due_recalls(&mut self) -> Vec<Recall> {
+        let mut due = Vec::new();
         let recalls = &mut self.0.grantor.recalls;
         while let Some(throttle) = self.0.throttles.redeclared.pop_first() {
             if let Some(it) = self.0.throttles.at(throttle)
                 && it.owner().is_some_and(|owner| !it.is_only_for(owner))
             {
                 let is_needed = it.is_declared() || !it.overlapping.is_empty();
-                let at = cx.now.after_ms(if is_needed { 0 } else { UNDECLARED_MS });
+                let at = self
+                    .0
+                    .log
+                    .now
+                    .after_ms(if is_needed { 0 } else { UNDECLARED_MS });
                 recalls.timers.insert((at, throttle));
             }
         }
         for _ in 0..RECALLS_PER_PASS {
-            if recalls.next_time().is_none_or(|at| cx.now < at) {
+            if recalls.next_time().is_none_or(|at| self.0.log.now < at) {
                 break;
             }
             if let Some((_, throttle)) = recalls.timers.pop_first()
@@ -106,22 +119,26 @@ impl Delegator<'_> {
                     Some(Some(from)) => from,
                     Some(None) => continue,
                 };
-                let order = Order::RecallThrottle(it.id(), from);
-                let purpose = CallPurpose::Recall(throttle, from);
-                self.0.calls.order(cx, owner, order, purpose);
+                let id = it.id();
+                due.push(Recall {
+                    throttle,
+                    id,
+                    owner,
+                    from,
+                });
             }
         }
+        due
     }
 
     pub(crate) fn on_recalled(
         &mut self,
-        cx: &mut Cx<'_>,
         throttle: u32,
         from: HistoryCursor,
         result: Option<ReturnKind>,
     ) {
         let (next, pause_ms) = match result {
-            Some(ReturnKind::Recalled(chunk)) if store(&mut self.0, cx, &chunk) => (
+            Some(ReturnKind::Recalled(chunk)) if store(&mut self.0, &chunk) => (
                 chunk.next,
                 if chunk.next == Some(from) { POLL_MS } else { 0 },
             ),
@@ -130,16 +147,19 @@ impl Delegator<'_> {
         let recalls = &mut self.0.grantor.recalls;
         if next.is_some() {
             recalls.cursors.insert(throttle, next);
-            recalls.timers.insert((cx.now.after_ms(pause_ms), throttle));
+            recalls
+                .timers
+                .insert((self.0.log.now.after_ms(pause_ms), throttle));
         } else {
             recalls.cursors.remove(&throttle);
-            self.set_owner(cx, throttle, GroupId::META);
+            self.set_owner(throttle, GroupId::META);
         }
     }
 
-    fn set_owner(&mut self, cx: &mut Cx<'_>, throttle: u32, owner: GroupId) {
-        let log = &mut cx.writer(self.0.store.record_mut());
-        self.0.throttles.write_owner(log, throttle, owner);
+    fn set_owner(&mut self, throttle: u32, owner: GroupId) {
+        self.0
+            .throttles
+            .write_owner(&mut self.0.log, throttle, owner);
         self.0
             .throttles
             .set_ownership(throttle, Ownership::of(owner));
@@ -151,21 +171,20 @@ pub(crate) struct Owner<'a>(pub(crate) Granting<'a>);
 
 impl Owner<'_> {
     /// Takes the answer to a request for tokens.
-    pub(crate) fn on_granted(&mut self, cx: &mut Cx<'_>, result: Option<ReturnKind>) {
+    pub(crate) fn on_granted(&mut self, result: Option<ReturnKind>) {
         let answer = match result {
             Some(ReturnKind::Delegated(grants, is_unknown, chunks)) => {
                 for (id, chunk) in &chunks {
-                    self.on_chunk(cx, id, chunk);
+                    self.on_chunk(id, chunk);
                 }
                 Some((grants, is_unknown))
             }
             _ => None,
         };
-        self.0.throttles.on_granted(cx.now, answer);
-        self.0.store.agenda_mut().gets.on_tokens();
+        self.0.throttles.on_granted(self.0.log.now, answer);
     }
 
-    fn on_chunk(&mut self, cx: &mut Cx<'_>, id: &ThrottleId, chunk: &HistoryChunk) {
+    fn on_chunk(&mut self, id: &ThrottleId, chunk: &HistoryChunk) {
         let throttles = &self.0.throttles;
         if let Some(throttle) = throttles.find(&id.name, &id.key)
             && throttles
@@ -175,22 +194,19 @@ impl Owner<'_> {
                 .tokens
                 .as_ref()
                 .is_some_and(|it| !it.was_recalled(throttle))
-            && store(&mut self.0, cx, chunk)
+            && store(&mut self.0, chunk)
         {
             let ownership = match chunk.next {
                 Some(next) => Ownership::Receiving(next),
-                None => Ownership::Owned { since: cx.now },
+                None => Ownership::Owned {
+                    since: self.0.log.now,
+                },
             };
             self.0.throttles.set_ownership(throttle, ownership);
         }
     }
 
-    pub(crate) fn on_recall(
-        &mut self,
-        now: Millis,
-        id: &ThrottleId,
-        from: HistoryCursor,
-    ) -> ReturnKind {
+    pub(crate) fn on_recall(&mut self, id: &ThrottleId, from: HistoryCursor) -> ReturnKind {
         let Some(throttle) = self.0.throttles.find(&id.name, &id.key) else {
             return ReturnKind::Recalled(HistoryChunk::default());
         };
@@ -198,22 +214,16 @@ impl Owner<'_> {
             tokens.on_recalled(throttle);
         }
         self.0.throttles.set_ownership(throttle, Ownership::Meta);
-        ReturnKind::Recalled(read(&mut self.0, now, throttle, from))
+        ReturnKind::Recalled(read(&mut self.0, throttle, from))
     }
 }
 
-fn read(parts: &mut Granting<'_>, now: Millis, throttle: u32, from: HistoryCursor) -> HistoryChunk {
-    let throttles = &mut *parts.throttles;
-    HistoryTransfer { throttles, now }.read(throttle, parts.calls.epoch, from)
+fn read(parts: &mut Granting<'_>, throttle: u32, from: HistoryCursor) -> HistoryChunk {
+    HistoryTransfer::new(parts.throttles, parts.log.now).read(throttle, parts.epoch, from)
 }
 
 /// Returns false for a malformed chunk, which is then requested again.
-fn store(parts: &mut Granting<'_>, cx: &mut Cx<'_>, chunk: &HistoryChunk) -> bool {
-    let mut transfer = HistoryTransfer {
-        throttles: parts.throttles,
-        now: cx.now,
-    };
-    transfer
-        .store(&mut cx.writer(parts.store.record_mut()), chunk)
-        .is_ok()
+fn store(parts: &mut Granting<'_>, chunk: &HistoryChunk) -> bool {
+    let mut transfer = HistoryTransfer::new(parts.throttles, parts.log.now);
+    transfer.store(&mut parts.log, chunk).is_ok()
 }

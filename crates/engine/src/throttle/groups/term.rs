@@ -15,7 +15,7 @@ const REMEMBER_MS: u64 = 10_000;
 #[derive(Debug, Default)]
 pub(crate) struct Delays {
     /// The time of a call to the grantor. Each faster call halves it at most.
-    pub(crate) call_ms: u64,
+    call_ms: u64,
     /// The most buckets that a message has needed. It asks for them one after another.
     buckets_max: u64,
     /// By throttle, so that the fast deliveries of other throttles do not hide a slow one.
@@ -29,7 +29,7 @@ struct SlowDelivery {
 }
 
 impl Delays {
-    pub(super) fn on_call(&mut self, now: Millis, asked_at: Millis) {
+    pub(crate) fn on_call(&mut self, now: Millis, asked_at: Millis) {
         self.call_ms = asked_at.until(now).max(self.call_ms / 2);
         self.deliveries.retain(|_, it| now < it.counts_until);
     }
@@ -39,12 +39,12 @@ impl Delays {
     }
 
     /// Whether a call or a delivery that takes this long is too close to the shortest term.
-    pub(super) const fn is_slow(delay_ms: u64) -> bool {
+    pub(crate) const fn is_slow(delay_ms: u64) -> bool {
         delay_ms > TERM_MS_MIN / 2
     }
 
     /// The next tokens may come only after `window_ms`.
-    pub(super) fn on_slow_delivery(
+    pub(crate) fn on_slow_delivery(
         &mut self,
         now: Millis,
         throttle: u32,
@@ -70,17 +70,12 @@ impl Delays {
         }
     }
 
-    /// An allotment always has the shortest term.
-    pub(super) fn allow_allotment(&self, throttle: u32) -> bool {
-        !Self::is_slow(self.call_ms) && !self.deliveries.contains_key(&throttle)
-    }
-
     /// The calls for which a message needs its first token. Each ask may wait for another call.
-    pub(super) fn calls_per_message(&self) -> u64 {
+    pub(crate) fn calls_per_message(&self) -> u64 {
         2 * self.buckets_max.max(1) + 1
     }
 
-    pub(super) fn term_ms(&self, throttles: impl Iterator<Item = u32>) -> u64 {
+    pub(crate) fn term_ms(&self, throttles: impl Iterator<Item = u32>) -> u64 {
         let of_deliveries = throttles.filter_map(|it| Some(self.deliveries.get(&it)?.term_ms));
         let of_calls = self.call_ms.saturating_mul(self.calls_per_message());
         of_deliveries

@@ -6,16 +6,17 @@
 use tanda_model::cluster::throttle::{HistoryChunk, HistoryCursor};
 use tanda_model::{Millis, ReplayError};
 
-use super::log::{put_merged, put_state_head};
-use super::registry::Throttles;
-use super::replay::{read_bucket, read_history, read_limited_throttle};
 use crate::record::RecordWriter;
 use crate::record::reader::Reader;
+use crate::throttle::log::{put_merged, put_state_head};
+use crate::throttle::registry::Throttles;
+use crate::throttle::replay::{read_bucket, read_history, read_limited_throttle};
 
 const CHUNK_BYTES: usize = 32 << 10;
 /// The buckets, of any throttle, that one chunk visits.
 const VISITS_MAX: u32 = 16 << 10;
 
+#[derive(derive_more::Constructor)]
 pub(crate) struct HistoryTransfer<'a> {
     pub(crate) throttles: &'a mut Throttles,
     pub(crate) now: Millis,
@@ -71,7 +72,7 @@ impl HistoryTransfer<'_> {
     }
 
     /// Applies the fields of a *merged* record, and returns its buckets.
-    pub(super) fn merge(&mut self, reader: &mut Reader<'_>) -> Result<Vec<u32>, ReplayError> {
+    pub(crate) fn merge(&mut self, reader: &mut Reader<'_>) -> Result<Vec<u32>, ReplayError> {
         let now = self.now;
         // The clocks of groups differ. A delivery keeps the age that it had when it was read, so it
         // counts for longer by the time that the chunk was in transit.

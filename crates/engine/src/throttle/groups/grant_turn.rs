@@ -1,19 +1,17 @@
 //! Decides how many single-use tokens of a bucket a group gets, or how long it waits.
 
-use tanda_model::cluster::throttle::NextJob;
-use tanda_model::{GroupId, Millis, ThrottleLimit};
+use tanda_model::cluster::throttle::{Grant, NextJob};
+use tanda_model::{GroupId, Millis};
 
-use super::{OPEN_PERCENT, RETRY_MS, TURN_MS};
-use crate::leader::queue::Queue;
-use crate::leader::throttle::bucket_users::BucketUsers;
-use crate::state::queues::Queues;
+use super::grantor::RETRY_MS;
+use super::term::TERM_MS_MIN;
 use crate::throttle::availability::Availability;
 use crate::throttle::capacity::Capacity;
 use crate::throttle::history::NextAvailable;
-use crate::throttle::recent_tenants::{Backlog, RecentTenants, Source};
 use crate::throttle::registry::Throttles;
-use crate::throttle::term::TERM_MS_MIN;
 
+/// How late a group may ask again without losing its turn.
+const TURN_MS: u64 = 200;
 /// A group confirms its job's turn this often, because cheaper jobs of others could go instead.
 const CONFIRM_MS: u64 = 1_000;
 
@@ -22,67 +20,24 @@ pub(super) struct GroupTurn {
     pub(super) group: GroupId,
     pub(super) queues: u32,
     pub(super) job: Option<NextJob>,
+    /// Unlike the tokens that the job needs, this can exceed its group's own limits.
+    pub(super) job_cost: u32,
     /// The unused tokens that came back with the ask. The group has had its turn for them.
     pub(super) returned: u32,
     pub(super) term_ms: u64,
     pub(super) now: Millis,
 }
 
-pub(super) enum Answer {
-    Tokens { count: u32, is_above_limit: bool },
-    Wait { ms: u64 },
-    Busy(ThrottleLimit),
-}
-
 impl GroupTurn {
-    pub(super) fn take(
-        &self,
-        queues: &Queues<Queue>,
-        throttles: &mut Throttles,
-        wanted: u32,
-    ) -> Option<Answer> {
-        let Self { bucket, now, .. } = *self;
-        let capacity = Capacity::of_bucket(throttles, bucket)?;
-        let job = self.job.and_then(|it| it.tenant);
-        let Some(job) = job.filter(|it| it.cost > 0 && capacity.throttle.has_tenants_with_costs())
-        else {
-            return self.answer(throttles, wanted);
-        };
-        let exceeded = capacity.exceeded_by(job.cost);
-        let user = Backlog {
-            tenant: job.tenant,
-            source: Source::Group(self.group),
-        };
-        let fits = exceeded.is_none() || self.job.is_some_and(|it| it.is_mixed);
-        // A group also asks for a queue that is paused or has no consumer, and may do so for ever.
-        let waits = fits && self.job.is_some_and(|it| it.keeps_turn);
-        if waits {
-            RecentTenants::on_use(throttles, bucket, user, now);
-        }
-        let users = BucketUsers::new(queues, throttles, bucket, now);
-        let answer = match exceeded {
-            Some(limit) if users.busy_until(job.tenant, limit.window_ms).is_some() => {
-                throttles.lines.wait(bucket, self.group, now);
-                Answer::Busy(limit)
-            }
-            Some(_) | None => self.answer(throttles, wanted)?,
-        };
-        // The group uses the bucket until it has delivered the job, or asks again. A slow commit
-        // can delay that for as long as a grant would last.
-        let ms = match answer {
-            Answer::Wait { ms } => ms + self.term_ms * OPEN_PERCENT / 100,
-            Answer::Tokens { .. } | Answer::Busy(_) => 0,
-        };
-        if waits || fits && matches!(answer, Answer::Tokens { .. }) {
-            RecentTenants::on_use(throttles, bucket, user, now).used_at = Some(self.latest_ask(ms));
-        }
-        Some(answer)
-    }
-
-    fn answer(&self, throttles: &mut Throttles, wanted: u32) -> Option<Answer> {
+    /// The caller opens a grant for the tokens, and sets its id.
+    pub(super) fn answer(&self, throttles: &mut Throttles, wanted: u32) -> Option<Grant> {
         let Self {
             bucket, group, now, ..
         } = *self;
+        if let Some(limit) = Capacity::of_bucket(throttles, bucket)?.excluded_by(self.job_cost) {
+            throttles.lines.wait(bucket, group, now);
+            return Some(Grant::Excluded(limit));
+        }
         throttles.on_used_elsewhere(bucket, now);
         self.line_up_own_job(throttles);
         let reserved = Availability::new(throttles, bucket, now).reserved();
@@ -115,7 +70,8 @@ impl GroupTurn {
             ms = ms.max(of_other).min(CONFIRM_MS);
         }
         if waits {
-            let until = self.latest_ask(ms);
+            // A slow group needs longer to ask again.
+            let until = now.after_ms(ms + TURN_MS + self.term_ms - TERM_MS_MIN);
             let keeps_turn = self.job.is_none_or(|it| it.keeps_turn);
             lines.wait(bucket, group, if keeps_turn { until } else { now });
         }
@@ -126,15 +82,15 @@ impl GroupTurn {
             throttles.buckets.at(bucket).waiting_queues(),
         );
         if waits {
-            return Some(Answer::Wait { ms });
+            return Some(Grant::Wait { ms });
         }
         let added = count.saturating_sub(if is_renewal { self.returned } else { 0 });
         if added > 0 {
             lines.on_served(now, bucket, group, added);
         }
-        Some(Answer::Tokens {
-            count,
-            is_above_limit,
+        Some(match is_above_limit {
+            true => Grant::AboveLimit { id: 0, count },
+            false => Grant::Tokens { id: 0, count },
         })
     }
 
@@ -150,11 +106,6 @@ impl GroupTurn {
             let until = self.now.after_ms(ms.min(CONFIRM_MS) + TURN_MS);
             throttles.lines.wait(self.bucket, GroupId::META, until);
         }
-    }
-
-    /// When a group that must wait for `ms` has asked again. A slow group needs longer.
-    const fn latest_ask(&self, ms: u64) -> Millis {
-        (self.now.after_ms(ms)).after_ms(TURN_MS + self.term_ms - TERM_MS_MIN)
     }
 
     const fn ms_until(&self, next: NextAvailable) -> u64 {

@@ -6,13 +6,13 @@ use bytes::Bytes;
 use tanda_model::ThrottleSpec;
 use tanda_model::cluster::throttle::{Ask, HistoryCursor, ThrottleId};
 
-use super::entry::{Ownership, Throttle};
-use super::registry::Throttles;
+use crate::throttle::entry::{Ownership, Throttle};
+use crate::throttle::registry::Throttles;
 
-pub(super) struct RequestParts<'a>(pub(super) &'a Throttles);
+pub(crate) struct RequestParts<'a>(pub(super) &'a Throttles);
 
 impl RequestParts<'_> {
-    pub(super) fn cursors(&self, buckets: &[u32]) -> Vec<(ThrottleId, HistoryCursor)> {
+    pub(crate) fn cursors(&self, buckets: &[u32]) -> Vec<(ThrottleId, HistoryCursor)> {
         let throttles: BTreeSet<_> = buckets
             .iter()
             .map(|at| self.0.buckets.at(*at).throttle)
@@ -27,7 +27,7 @@ impl RequestParts<'_> {
         cursors.collect()
     }
 
-    pub(super) fn declarations(&self) -> Vec<ThrottleSpec> {
+    pub(crate) fn declarations(&self) -> Vec<ThrottleSpec> {
         let declared = self.0.iter().filter(|(_, it)| it.subscribers > 0);
         let specs = declared.map(|(_, it)| ThrottleSpec {
             name: it.name.to_string(),
@@ -39,7 +39,7 @@ impl RequestParts<'_> {
         specs.collect()
     }
 
-    pub(super) fn ask(&self, bucket: u32, tokens: u32) -> Ask {
+    pub(crate) fn ask(&self, bucket: u32, tokens: u32) -> Ask {
         let (it, throttle) = (self.0.buckets.at(bucket), self.0.of_bucket(bucket));
         Ask {
             name: throttle.map(|it| it.name.to_string()).unwrap_or_default(),

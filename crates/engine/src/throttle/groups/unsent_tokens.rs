@@ -2,10 +2,10 @@
 
 use tanda_model::{DeliveryBatch, Millis};
 
-use super::entry::Throttle;
-use super::permits::BucketAmount;
-use super::registry::Throttles;
 use super::term::{Delays, TERM_MS_MIN};
+use crate::throttle::entry::Throttle;
+use crate::throttle::permits::BucketAmount;
+use crate::throttle::registry::Throttles;
 
 pub(crate) struct UnsentTokens<'a> {
     pub(crate) throttles: &'a mut Throttles,
