@@ -62,8 +62,11 @@ impl Broker {
         let producer = &self.client().await?.producer().resend_after_loss(true);
         let queue = &self.queues.get(&message.queue, message.is_unique());
         let send = || async move {
-            let headers = queue.headers(message).await?;
-            let sent = producer.send(message.to_message(headers)).await;
+            let settings = queue.settings_for(message).await?;
+            settings.check(message)?;
+            let sent = producer
+                .send(message.to_message(settings.renamed(message)))
+                .await;
             Ok(sent.map_err(|error| explain_invalid(error, message))?)
         };
         queue.create_if_missing(send).await

@@ -4,8 +4,9 @@
 //! have different ones.
 
 use std::fmt::Display;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::hash::{BuildHasher, BuildHasherDefault, Hash};
 
+use ahash::AHasher;
 use serde::ser::{self, Serialize, Serializer};
 
 /// JSON keeps every string, so the length and the start suffice to tell two of them apart.
@@ -145,5 +146,5 @@ add_parts! {
 }
 
 fn hash(value: impl Hash) -> u64 {
-    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
+    BuildHasherDefault::<AHasher>::new().hash_one(value)
 }

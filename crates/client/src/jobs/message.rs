@@ -79,9 +79,14 @@ impl JobMessage {
         }
     }
 
-    pub(super) fn to_message(&self, headers: BTreeMap<String, String>) -> Message {
+    pub(super) fn to_message(
+        &self,
+        headers: impl IntoIterator<Item = (String, String)>,
+    ) -> Message {
         let mut message = Message::to(self.queue.as_str()).payload(self.payload.clone());
-        message.headers = headers.into_iter().collect();
+        for (name, value) in headers {
+            message = message.header(name, value);
+        }
         if !self.fairness_key.is_empty() {
             message = message.fairness_key(self.fairness_key.as_str());
         }

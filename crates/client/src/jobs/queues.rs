@@ -115,9 +115,15 @@ impl Queue {
         self: &Arc<Self>,
         message: &JobMessage,
     ) -> Result<BTreeMap<String, String>, JobError> {
-        // Settings that refuse the message are read again, because an operator may have fixed them.
-        let settings = self.cached_settings(|it| it.check(message).is_ok());
-        settings.await?.headers(message)
+        self.settings_for(message).await?.headers(message)
+    }
+
+    /// Settings that refuse the message are read again, because an operator may have fixed them.
+    pub(super) async fn settings_for(
+        self: &Arc<Self>,
+        message: &JobMessage,
+    ) -> Result<Arc<Settings>, JobError> {
+        self.cached_settings(|it| it.check(message).is_ok()).await
     }
 
     pub(super) async fn settings(self: &Arc<Self>) -> Result<Arc<Settings>, JobError> {

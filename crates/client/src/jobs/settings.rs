@@ -99,11 +99,15 @@ impl Settings {
         message: &JobMessage,
     ) -> Result<BTreeMap<String, String>, JobError> {
         self.check(message)?;
-        let renamed = message.headers.iter().map(|(header, value)| {
+        Ok(self.renamed(message).collect())
+    }
+
+    /// The headers of a checked message. Of two with one name, the later one counts.
+    pub(super) fn renamed(&self, message: &JobMessage) -> impl Iterator<Item = (String, String)> {
+        message.headers.iter().map(|(header, value)| {
             let name = self.option(header).and_then(|(name, _)| name);
             (name.unwrap_or(header).clone(), value.clone())
-        });
-        Ok(renamed.collect())
+        })
     }
 
     /// For the default header of an option: the queue's header, and the setting that names it.
