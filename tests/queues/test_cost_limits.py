@@ -105,7 +105,7 @@ def test_a_job_waits_for_a_dead_letter_target(start_broker: Start) -> None:
         application.jobs.start()
 
         def names_the_target() -> bool:
-            return "missing or full" in listed(broker, "cost_oversized_waiting")["cause"]
+            return "no dead-letter target" in listed(broker, "cost_oversized_waiting")["cause"]
 
         until(names_the_target, "the finding names the dead-letter target")
         clients.update("llm", {"dead-letter-queue": True})

@@ -92,9 +92,9 @@ impl CostText<'_> {
         const OF_OTHER_QUEUE: &str = "Give both queues the same limit";
         match self.limit_source {
             Some(LimitSource::Own) => (
-                "the queue cannot dead-letter it: the dead-letter target is missing or full"
+                "it has no dead-letter target, an exchange has returned it, or the disk is full"
                     .to_owned(),
-                "Give the queue a dead-letter target that has room, raise the limit",
+                "Raise the limit, set a dead-letter queue, free disk space",
             ),
             Some(LimitSource::Queue(other)) if (self.can_see)(other) => (
                 format!("queue {} declares that limit", quoted(other)),
