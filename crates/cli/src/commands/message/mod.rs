@@ -57,7 +57,7 @@ pub(crate) struct MessageArgs {
     #[arg(long, group = "selector", value_name = "KEY")]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     idempotency_key: Option<String>,
-    /// With --idempotency-key, for a queue whose dedup-key includes the tenant
+    /// The tenant that the idempotency key belongs to
     #[arg(long = "tenant", value_name = "TENANT")]
     #[arg(requires = "idempotency_key")]
     #[arg(conflicts_with_all = ["id", "message_id"])]
