@@ -18,18 +18,19 @@ use crate::cluster::{harness::Cluster, status::get};
 
 #[test]
 fn a_stopped_cluster_of_each_release_opens_whole_and_a_late_node_catches_up() {
-    for version in 1..=CLUSTER_VERSION_MIN {
+    for version in 1..=CLUSTER_VERSION {
         println!("cluster version {version}");
+        let opened = version.max(CLUSTER_VERSION_MIN);
         let mut cluster = Cluster::of_fixture(version);
         // The late node either has all data or lacks some.
         let late = 1 + usize::from(version % 2);
         for index in [0, 3 - late] {
             cluster.start_node(index, &[]);
         }
-        assert_whole(&cluster, 0, CLUSTER_VERSION_MIN);
+        assert_whole(&cluster, 0, opened);
 
         cluster.start_all();
-        assert_whole(&cluster, late, CLUSTER_VERSION_MIN);
+        assert_whole(&cluster, late, opened);
         cluster.retry(late, FINALIZE);
         cluster.kill(0);
         assert_whole(&cluster, late, CLUSTER_VERSION);
