@@ -5,10 +5,46 @@
 
 use tanda_node::{NodeStats, OpenError};
 
-use crate::failure::Violation;
+use crate::cluster::ClusterCounts;
+use crate::failure::{Check, Violation, ensure};
 use crate::host::StartError;
 
 pub(crate) const NAME: &str = "the broker recovers";
+
+/// The queue for which dead letters wait.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LetterTarget {
+    pub(crate) is_restricted: bool,
+    pub(crate) ready: u64,
+}
+
+/// One attempt to back up the idle broker.
+pub(crate) struct IdleBackup {
+    pub(crate) is_done: bool,
+    pub(crate) is_repeat: bool,
+    pub(crate) before: ClusterCounts,
+    pub(crate) after: ClusterCounts,
+}
+
+impl IdleBackup {
+    /// Rebalancing may move a leadership or a replica, which excuses the first failure.
+    pub(crate) fn needs_repeat(&self) -> Result<bool, Violation> {
+        let moves = |it: &ClusterCounts| it.leaders + it.discards;
+        let is_excused = !self.is_repeat && moves(&self.after) > moves(&self.before);
+        ensure(self.is_done || is_excused, NAME, || {
+            "an idle broker takes no backup".to_owned()
+        })?;
+        Ok(!self.is_done)
+    }
+}
+
+/// A queue that is restricted for its memory takes no dead letters until it has been consumed.
+pub(crate) fn on_waiting_letters(source: &str, count: u64, target: Option<LetterTarget>) -> Check {
+    let is_excused = target.is_some_and(|it| it.is_restricted && it.ready > 0);
+    ensure(is_excused, NAME, || {
+        format!("{count} dead letters of {source:?} do not leave")
+    })
+}
 
 /// Startup may fail with an injected I/O error, but never with corruption. A conversion also
 /// writes to the log.

@@ -6,17 +6,19 @@ use tanda_engine::ReplicaDigest;
 use tanda_model::settings::{Setting, Values};
 use tanda_model::{DepartureReason, GroupId, MessageId, Millis, QueueId};
 
+use crate::cluster::ClusterCounts;
 use crate::coverage::{CheckCounter, Skippable};
 use crate::history::jobs::Published;
 use crate::history::settings::{FamilyHistory, Unsettled};
 use crate::history::{
-    Drained, ExtendSend, Grouping, History, Holding, MessageFacts, QueueDraw, QueueFacts, Sending,
-    Sent, ThrottleDraw,
+    Drained, ExtendSend, Grouping, Held, History, Holding, MessageFacts, QueueDraw, QueueFacts,
+    Sending, Sent, Settled, ThrottleDraw,
 };
 use crate::host::Load;
 use crate::invariants::bounded_memory::{self, Bounds};
+use crate::invariants::recovers::{self, IdleBackup, LetterTarget};
 use crate::invariants::replicas_equal::Digests;
-use crate::invariants::{dedup, discards, fair_in_windows};
+use crate::invariants::{dedup, discards, fair_in_windows, late_settlements};
 use crate::random::Random;
 use crate::settings::{DRAWN_SEPARATELY, Family, Operation};
 
@@ -247,5 +249,94 @@ pub fn a_key_that_was_held_back_catches_up_once_and_by_32_turns_at_most() {
         // The first delivery of a new key does not wait until others have caught up.
         assert_eq!(is_fair("aabaabab"), earns_credit);
         assert!(!is_fair("aababaab"));
+    }
+}
+
+pub fn dead_letters_may_wait_only_for_a_restricted_target_with_ready_messages() {
+    let check = |target| recovers::on_waiting_letters("q", 1, target).map_err(|it| it.invariant);
+    for (is_restricted, ready, expected) in [
+        (true, 1, Ok(())),
+        (true, 0, Err(recovers::NAME)),
+        (false, 1, Err(recovers::NAME)),
+    ] {
+        let target = LetterTarget {
+            is_restricted,
+            ready,
+        };
+        assert_eq!(check(Some(target)), expected, "{target:?}");
+    }
+    assert_eq!(check(None), Err(recovers::NAME));
+}
+
+pub fn an_idle_backup_may_fail_once_if_a_leadership_or_a_replica_moves_meanwhile() {
+    // Earlier moves excuse nothing.
+    let before = ClusterCounts {
+        leaders: 1,
+        discards: 1,
+        ..ClusterCounts::default()
+    };
+    for (leaders, discards, is_repeat, expected) in [
+        (2, 1, false, Ok(true)),
+        (1, 2, false, Ok(true)),
+        (1, 1, false, Err(recovers::NAME)),
+        (1, 2, true, Err(recovers::NAME)),
+    ] {
+        let after = ClusterCounts {
+            leaders,
+            discards,
+            ..before
+        };
+        let backup = IdleBackup {
+            is_done: false,
+            is_repeat,
+            before,
+            after,
+        };
+        let result = backup.needs_repeat().map_err(|it| it.invariant);
+        assert_eq!(result, expected, "{after:?}, repeat: {is_repeat}");
+    }
+}
+
+pub fn only_another_settlement_of_its_millisecond_excuses_a_late_one() {
+    let now = Millis(100);
+    let held = Held {
+        queue: "q".to_owned(),
+        id: 1,
+    };
+    let extended = Settled::Extended(500, now.after_ms(500));
+    // The nacks include the late settlement itself, if it is one.
+    for (settled, nacks, expected) in [
+        (extended, 1, Ok(())),
+        (extended, 0, Err(late_settlements::NAME)),
+        (Settled::Nack(None), 2, Ok(())),
+        (Settled::Nack(None), 1, Err(late_settlements::NAME)),
+    ] {
+        let mut history = History::default();
+        history.messages.insert(held.id, MessageFacts::new(0));
+        // The lease of connection 1 has expired, and connection 2 holds the message.
+        for (conn, leased_at) in [(1, Millis(0)), (2, Millis(90))] {
+            let message = history.messages.get_mut(&held.id).unwrap();
+            message.holdings.push(Holding {
+                leased_at,
+                expires_at: leased_at.after_ms(50),
+                forgotten_at: None,
+                redrives: 0,
+                is_main: true,
+            });
+            late_settlements::on_delivery(&mut history, leased_at, conn, &held).unwrap();
+        }
+        for _ in 0..nacks {
+            history.on_settle_sent(now, &held, false);
+        }
+        if settled == extended {
+            history.on_extend_sent(now, &held, 500);
+        }
+        late_settlements::on_accepted(&mut history, now, 1, now, &held, settled).unwrap();
+        let result = late_settlements::on_open(&history, 2, now.after_ms(1));
+        assert_eq!(
+            result.map_err(|it| it.invariant),
+            expected,
+            "{settled:?}, {nacks} nacks"
+        );
     }
 }

@@ -13,6 +13,7 @@ use crate::host::Answer;
 use crate::invariants::amqp::{
     ack_timeouts, all_or_nothing, counts, in_order, nothing_lost, refused, unexpected,
 };
+use crate::invariants::recovers::LetterTarget;
 use crate::invariants::{purge_is_exact, recovers};
 use crate::random::Random;
 
@@ -151,7 +152,6 @@ impl World {
     }
 
     /// Waits for the dead letters, and returns those that arrive only during the drain, by target.
-    /// A queue that is restricted for its memory takes none until it has been consumed.
     fn await_dead_letters(&mut self) -> Result<BTreeMap<String, u64>, Violation> {
         let until = self.now.after_ms(DRAIN_MS_MAX);
         let mut waiting = self.dead_lettering()?;
@@ -162,13 +162,11 @@ impl World {
         let mut held = BTreeMap::new();
         for (source, count) in waiting {
             let target = format!("{source}.dead");
-            let explanation = self.explain_amqp(&target)?;
-            ensure(
-                explanation
-                    .is_some_and(|it| it.details.restriction.is_some() && it.counts.ready > 0),
-                recovers::NAME,
-                || format!("{count} dead letters of {source:?} do not leave"),
-            )?;
+            let state = self.explain_amqp(&target)?.map(|it| LetterTarget {
+                is_restricted: it.details.restriction.is_some(),
+                ready: it.counts.ready,
+            });
+            recovers::on_waiting_letters(&source, count, state)?;
             held.insert(target, count);
         }
         Ok(held)

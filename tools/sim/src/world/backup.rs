@@ -16,6 +16,7 @@ use crate::disk::SimDisk;
 use crate::failure::{Check, Violation, ensure};
 use crate::host::{BackupStep, GroupBackup};
 use crate::invariants::one_moment::{self, Span};
+use crate::invariants::recovers::IdleBackup;
 use crate::invariants::{amqp, recovers};
 
 use super::World;
@@ -124,20 +125,24 @@ impl World {
 
     /// Takes a backup of the idle broker, which must succeed despite earlier faults.
     pub(super) fn back_up_when_idle(&mut self) -> Check {
-        let before = self.backups_done;
-        let moves = |it: &Self| it.cluster.counts.leaders + it.cluster.counts.discards;
-        let moves_before = moves(self);
-        self.begin_backup();
-        self.end_backup()?;
-        // Rebalancing may move a leadership or a replica, which cancels a backup.
-        if self.backups_done == before && moves(self) > moves_before {
-            self.converge()?;
+        let mut is_repeat = false;
+        loop {
+            let done_before = self.backups_done;
+            let before = self.cluster.counts;
             self.begin_backup();
             self.end_backup()?;
+            let backup = IdleBackup {
+                is_done: self.backups_done > done_before,
+                is_repeat,
+                before,
+                after: self.cluster.counts,
+            };
+            if !backup.needs_repeat()? {
+                return Ok(());
+            }
+            self.converge()?;
+            is_repeat = true;
         }
-        ensure(self.backups_done > before, recovers::NAME, || {
-            "an idle broker takes no backup".to_owned()
-        })
     }
 
     /// Takes a backup while workers pass jobs around the queues of the liveness phase.
