@@ -3,13 +3,31 @@
 
 use core::fmt::Debug;
 
+use super::audit::Audit;
 use super::observation::{Observation, QueueState};
 use super::topology::SINK;
-use crate::failure::{Check, ensure};
+use crate::failure::{Check, Violation, ensure};
 
 const NAME: &str = "same_fate";
 
-pub(super) fn replies(single: &Observation, groups: &Observation) -> Check {
+/// Whether the last step has left a difference. Only a race on both brokers may explain one.
+pub(super) fn have_diverged(
+    of_single: &Audit<'_>,
+    of_groups: &Audit<'_>,
+) -> Result<bool, Violation> {
+    let (single, groups) = (&of_single.last, &of_groups.last);
+    replies(single, groups)?;
+    if queues(single, groups, |_| true, |_| true).is_ok() {
+        return Ok(false);
+    }
+    let raced = &of_single.raced & &of_groups.raced;
+    let must_match = |name: &str| !raced.contains(name.trim_end_matches(".dlq"));
+    let raced_keys = &of_single.raced_keys & &of_groups.raced_keys;
+    queues(single, groups, must_match, |it| !raced_keys.contains(it))?;
+    Ok(true)
+}
+
+fn replies(single: &Observation, groups: &Observation) -> Check {
     let replies = [&single.replies, &groups.replies];
     same("the refusal", replies.map(|it| &it.refusal))?;
     same_list("the settings", replies.map(|it| &it.settings))?;
@@ -25,7 +43,7 @@ pub(super) fn replies(single: &Observation, groups: &Observation) -> Check {
     )
 }
 
-pub(super) fn queues(
+fn queues(
     single: &Observation,
     groups: &Observation,
     is_compared: impl Fn(&str) -> bool,

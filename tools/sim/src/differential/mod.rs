@@ -125,15 +125,7 @@ impl Scenario {
                 })?;
             }
             if !have_diverged {
-                compare::replies(&of_single.last, &of_groups.last)?;
-                let (single, groups) = (&of_single.last, &of_groups.last);
-                have_diverged = compare::queues(single, groups, |_| true, |_| true).is_err();
-                if have_diverged {
-                    let raced = &of_single.raced & &of_groups.raced;
-                    let must_match = |name: &str| !raced.contains(name.trim_end_matches(".dlq"));
-                    let raced_keys = &of_single.raced_keys & &of_groups.raced_keys;
-                    compare::queues(single, groups, must_match, |it| !raced_keys.contains(it))?;
-                }
+                have_diverged = compare::have_diverged(&of_single, &of_groups)?;
             }
             *done += 1;
         }
