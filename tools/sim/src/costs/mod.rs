@@ -8,6 +8,8 @@ pub(crate) mod meter;
 mod operator;
 mod phase;
 mod scenario;
+#[doc(hidden)]
+pub mod self_tests;
 pub(crate) mod stream;
 pub(crate) mod throttle;
 mod view;

@@ -123,6 +123,15 @@ impl Stream {
         self.costs.get(&tag).copied().unwrap_or(0)
     }
 
+    pub(super) fn check_dead_letter(&self, tag: u64) -> Check {
+        let Self { spec, cost_max, .. } = *self;
+        let cost = self.cost(tag);
+        let name = "only a job above a shared limit is dead-lettered";
+        ensure(cost > cost_max, name, || {
+            format!("job {tag} of {spec:?} costs {cost}, and its limit is {cost_max}")
+        })
+    }
+
     /// The tags of the jobs that can be delivered, oldest first.
     pub(super) fn backlog(&self) -> impl Iterator<Item = u64> {
         self.waiting.difference(&self.leased).copied()

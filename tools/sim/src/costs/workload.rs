@@ -15,7 +15,7 @@ use super::stream::{Stream, StreamSpec};
 use super::view::View;
 use super::workers::{Arrival, Workers};
 use crate::Canary;
-use crate::failure::{Check, Violation, ensure};
+use crate::failure::{Check, Violation};
 use crate::faultless::Client;
 use crate::history::settings::{tag_in, tag_of};
 use crate::invariants::recovers::stuck;
@@ -192,11 +192,8 @@ impl<'a> Workload<'a> {
 
     fn on_dead_letter(&mut self, tag: u64) -> Check {
         self.client.note(|| format!("  job {tag} is dead-lettered"));
-        let (cost, &Stream { spec, cost_max, .. }) = self.take_job(tag)?;
-        let name = "only a job above a shared limit is dead-lettered";
-        ensure(cost > cost_max, name, || {
-            format!("job {tag} of {spec:?} costs {cost}, and its limit is {cost_max}")
-        })
+        let (_, stream) = self.take_job(tag)?;
+        stream.check_dead_letter(tag)
     }
 
     fn note_limits(&mut self) {

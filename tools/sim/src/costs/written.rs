@@ -164,7 +164,7 @@ fn run(
 }
 
 /// Every queue declares all throttles. Each of `jobs` names a queue, a tenant and an account.
-fn scenario(
+pub(super) fn scenario(
     layout: Layout,
     fairness: Fairness,
     throttles: &[Throttle],
@@ -218,7 +218,7 @@ fn stream(names: &'static str, costs: Costs) -> StreamSpec {
     }
 }
 
-const fn cost(key: ThrottleKey, window_ms: u64) -> Throttle {
+pub(super) const fn cost(key: ThrottleKey, window_ms: u64) -> Throttle {
     Throttle {
         counts_cost: true,
         ..calls(key, 1_000, window_ms)

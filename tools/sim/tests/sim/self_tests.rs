@@ -1,5 +1,6 @@
 //! Runs the scenarios for the simulator's own models and checks.
 
+use tanda_sim::costs::self_tests as costs;
 use tanda_sim::differential::self_tests as differential;
 use tanda_sim::self_tests::{amqp, checks, linearizable};
 
@@ -34,6 +35,9 @@ tests! {
     checks::dead_letters_may_wait_only_for_a_restricted_target_with_ready_messages,
     checks::an_idle_backup_may_fail_once_if_a_leadership_or_a_replica_moves_meanwhile,
     checks::only_another_settlement_of_its_millisecond_excuses_a_late_one,
+    costs::a_job_is_dead_lettered_only_above_a_shared_limit,
+    costs::a_job_above_the_limit_is_delivered_only_from_its_tenants_own_bucket,
+    costs::a_bucket_may_stay_unused_only_if_its_jobs_exceed_a_shared_limit,
     linearizable::a_write_with_an_unknown_outcome_takes_effect_at_most_once,
     linearizable::only_a_read_that_overlaps_a_write_may_miss_it,
     linearizable::a_refused_write_is_never_read,
