@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use tanda_model::DepartureReason;
+use tanda_model::manage::browse::MessageState;
 use tanda_model::settings::Setting;
 
 use super::message::Tag;
@@ -31,6 +32,7 @@ impl Races<'_> {
                 if self.keys_compete(source.name, target)
                     || self.evicts_from_full_key(target)
                     || self.fills_with_overflow(target)
+                    || self.tries_a_letter(target)
                 {
                     sources.insert(source.name);
                     reached.insert(*target);
@@ -90,6 +92,24 @@ impl Races<'_> {
             && limits.any(|it| {
                 it.as_integer()
                     .is_some_and(|max| i128::from(max) < load.into())
+            })
+    }
+
+    /// After its cooldown, a key tries the highest priority among the letters that have arrived.
+    fn tries_a_letter(&self, name: &str) -> bool {
+        let [old, all] = [self.before, self.after]
+            .map(|seen| seen.queues.get(name).map_or(&[][..], |it| &it.messages));
+        let new = |state| {
+            let is_new = |it: &&Message| old.iter().all(|old| old.tag != it.tag);
+            all.iter()
+                .filter(move |it| it.state == state)
+                .filter(is_new)
+        };
+        self.after.confirmed.has(name, Setting::CooldownAfter)
+            && new(MessageState::Leased).any(|trial| {
+                new(MessageState::Ready).any(|it| {
+                    it.fairness_key == trial.fairness_key && it.priority != trial.priority
+                })
             })
     }
 

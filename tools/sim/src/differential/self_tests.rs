@@ -82,6 +82,53 @@ pub fn deduplication_keys_may_differ_only_if_several_letters_arrive_and_evict() 
     }
 }
 
+pub fn the_trial_after_a_cooldown_may_differ_only_among_letters_of_different_priorities() {
+    let topology = Topology::draw_congested(&mut Random::stream(0, "test"), Scope::Plain);
+    let target = topology.0[0].targets[0];
+    let letters = Letters {
+        arrived: 2,
+        evicted: 0,
+        per_key_max: 10,
+    };
+    for (has_cooldown, priority, expected) in [
+        (true, 1, EXCUSED),
+        (true, 0, REPORTED),
+        (false, 1, REPORTED),
+    ] {
+        let [single, groups] = [1, 0].map(|trial| {
+            let mut state = letters.target();
+            state
+                .messages
+                .iter_mut()
+                .for_each(|it| it.fairness_key.clear());
+            state.messages[1].priority = priority;
+            state.messages[trial].state = MessageState::Leased;
+            let mut after = letters.observe(target, state);
+            let values = after.confirmed.queues.get_mut(target).unwrap();
+            values.set(Setting::CooldownAfter, has_cooldown.then(|| 1.into()));
+            audit(
+                &topology,
+                &letters.observe(target, QueueState::default()),
+                after,
+            )
+        });
+        let result = compare::have_diverged(&single, &groups).map_err(|it| it.invariant);
+        assert_eq!(result, expected, "{has_cooldown}, {priority}");
+    }
+}
+
+fn audit<'a>(topology: &'a Topology, before: &Observation, after: Observation) -> Audit<'a> {
+    let races = Races {
+        before,
+        after: &after,
+    };
+    let mut audit = Audit::new(topology);
+    audit.raced = races.affected(topology);
+    audit.raced_keys = races.affected_keys(topology);
+    audit.last = after;
+    audit
+}
+
 const EXCUSED: Result<bool, &str> = Ok(true);
 const REPORTED: Result<bool, &str> = Err("same_fate");
 
@@ -107,16 +154,7 @@ impl Letters {
         let mut state = self.target();
         bug(&mut state);
         let before = self.observe(target, QueueState::default());
-        let after = self.observe(target, state);
-        let races = Races {
-            before: &before,
-            after: &after,
-        };
-        let mut audit = Audit::new(topology);
-        audit.raced = races.affected(topology);
-        audit.raced_keys = races.affected_keys(topology);
-        audit.last = after;
-        audit
+        audit(topology, &before, self.observe(target, state))
     }
 
     fn target(&self) -> QueueState {

@@ -42,6 +42,7 @@ tests! {
     linearizable::only_a_read_that_overlaps_a_write_may_miss_it,
     linearizable::a_refused_write_is_never_read,
     differential::the_order_of_letters_may_differ_only_if_they_evict_and_can_fill_a_key,
+    differential::the_trial_after_a_cooldown_may_differ_only_among_letters_of_different_priorities,
     differential::deduplication_keys_may_differ_only_if_several_letters_arrive_and_evict,
     differential::letters_for_several_full_keys_race_when_their_target_gains_room,
 }
