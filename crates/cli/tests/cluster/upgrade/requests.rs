@@ -56,10 +56,6 @@ const OLD: &[(&str, &str)] = &[
         "PUT /api/tanda/queues/old-created/schedules/yearly",
         r#"{"cron":"@yearly","paused":true}"#,
     ),
-    (
-        "PUT /api/tanda/applications/shop/schedules",
-        r#"{"schedules":[{"queue":"old-created","name":"listed","cron":"@yearly","paused":true}]}"#,
-    ),
     ("GET /api/tanda/queues/old-created/dead-letter-targets", ""),
     (
         "GET /api/tanda/queues/old-created.dlq/messages?origin=old-created",
@@ -108,6 +104,18 @@ const OLD: &[(&str, &str)] = &[
     ("GET /api/tanda/tenants", ""),
 ];
 
+/// Routes that the previous release lacks, but that need nothing new of a leader.
+const NEW_ROUTES: &[(&str, &str)] = &[
+    (
+        "PUT /api/tanda/applications/shop/schedules",
+        r#"{"schedules":[{"queue":"old-created","name":"listed","cron":"@yearly","paused":true}]}"#,
+    ),
+    (
+        "POST /api/tanda/throttles/calls/limits/dry-run",
+        r#"{"limits":[]}"#,
+    ),
+];
+
 /// Requests that need a cluster version which the previous release lacks.
 pub(super) const NEW: &[(&str, &str)] = &[
     (
@@ -145,6 +153,7 @@ pub(super) fn assert_old_ones_work(cluster: &Cluster, index: usize) {
 pub(super) fn assert_new_ones_are_refused(node: &Broker) {
     let session = send(node, "GET /api/tanda/session", "").json();
     assert_eq!(session["account"]["needs_finalize"], true);
+    assert_accepted(node, NEW_ROUTES);
     let schedule = "PUT /api/tanda/queues/old-created/schedules/owned";
     let of = |tenant| format!(r#"{{"cron":"@yearly","message":{{"tenant":"{tenant}"}}}}"#);
     assert_accepted(node, &[(schedule, &of("acme"))]);
@@ -160,6 +169,7 @@ pub(super) fn assert_new_ones_are_refused(node: &Broker) {
 }
 
 pub(super) fn assert_new_ones_work(node: &Broker) {
+    assert_accepted(node, NEW_ROUTES);
     assert_accepted(node, NEW);
 }
 
