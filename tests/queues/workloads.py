@@ -3,11 +3,13 @@
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import closing
 from dataclasses import dataclass, field
 
 import requests
 from tanda import fila
 
+from amaquet import Amaquet
 from broker import Broker
 from checks import HOUR_MS
 from client import Json
@@ -50,7 +52,7 @@ class Workload:
     pause: Json | None = None
     listed_as: str | None = None
     tick_key: str | None = "beta"  # Without a fairness key, only a header names the tenant.
-    is_awaited: bool = False  # The next queue starts when the stored messages are handled.
+    has_failed: bool = False  # The stored messages fail together, before the worker starts.
 
 
 SHORT = {"queue-type": "classic", "max-length": 5}
@@ -61,8 +63,8 @@ FORWARDS = {"dead-letter-exchange": "", "dead-letter-routing-key": "steady"}
 URGENT = [{"fairness_key": "beta", "priority": 1}] * 2000
 
 FAULTY = {
-    # Failures that spread over a threshold would be `retrying`, so they precede all other load.
-    "all-failed": Workload("backoff", BACKOFF, acme_fails, stored=3, is_awaited=True),
+    # Failures that spread over a threshold would be `retrying`, however long their backoff is.
+    "all-failed": Workload("backoff", BACKOFF, acme_fails, stored=3, has_failed=True),
     "abandoned": Workload("no_consumer", {}, None, stored=1),
     "hung": Workload("consumer_not_acking", {}, acme_hangs, stored=9),
     "paused": Workload("paused", {}, quick, stored=1, pause={}),
@@ -144,13 +146,10 @@ class Workloads:
             await asyncio.sleep(0.1)
 
     async def _start(self, name: str, it: Workload) -> None:
-        handled = asyncio.Semaphore(0)
-
         async def handle(job: fila.AsyncDelivery) -> None:
             self.started.add((name, job.fairness_key))
             if name not in self.repaired:
                 await it.handler(job)
-            handled.release()
 
         self.broker.api("POST", f"queues/{name}/settings", it.settings)
         if it.pause is not None:
@@ -160,7 +159,13 @@ class Workloads:
         options = it.first + [{"fairness_key": "acme"}] * it.stored
         if options:
             await self.client.producer.send_batch([fila.Message(name, "x", **o) for o in options])
+        if it.has_failed:
+            await asyncio.to_thread(self._fail_in_one_request, name, it.stored)
         if it.handler:
             await self.client.consumer.work(name, handle, concurrency=2, grace=0.01)
-        for _ in range(it.stored if it.is_awaited else 0):
-            await asyncio.wait_for(handled.acquire(), TIMEOUT_S)
+
+    def _fail_in_one_request(self, name: str, count: int) -> None:
+        with closing(Amaquet(self.broker.ports["amaquet"], greet=False)) as client:
+            ids = [it["id"] for it in client.call("queue.pop", queue=name, max=count)["messages"]]
+            assert len(ids) == count
+            client.call("queue.nack", queue=name, ids=ids, error="boom")
