@@ -24,6 +24,13 @@ def test_they_cannot_expire(client, name, type):
     assert key.call("TTL") == -1 and key.call("PERSIST") is True
 
 
+@pytest.mark.parametrize("type", BROKER_QUEUES)
+def test_tenants_do_not_share_the_idempotency_keys_of_a_queue(broker, client, name, type):
+    client.create(name, type)
+    settings = broker.api("GET", f"queues/{name}/settings")["settings"]
+    assert settings["dedup-key"]["value"] is None
+
+
 @broker_types
 def test_operations_leave_the_version(new, type):
     key = new(type)

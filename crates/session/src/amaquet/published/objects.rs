@@ -1,8 +1,7 @@
 //! CREATE and DEL of the broker's queues and exchanges.
 
-use tanda_model::admin::admin_call::{
-    CreateQueue, DeclareExchange, DeleteExchange, DeleteQueue, UpdateQueue,
-};
+use tanda_model::admin::admin_call::{DeclareExchange, DeleteExchange, DeleteQueue, UpdateQueue};
+use tanda_model::manage::settings::ImportQueue;
 use tanda_model::typed::{
     Action, Arguments, Content, DataType, Detail, Expiry, Inspection, Object, Precondition, Rights,
 };
@@ -60,7 +59,7 @@ impl Creation {
             creator: run.subject()?,
             ..QueueSpec::default()
         };
-        ask_admin(CreateQueue { spec }, move |run, result| match result {
+        ask_admin(ImportQueue::of(spec), move |run, result| match result {
             Ok(_) => self.on_created(data_type),
             // Another client has created it meanwhile.
             Err(CreateQueueError::AlreadyExists) if !self.is_exclusive => self.mark(data_type),
