@@ -64,6 +64,9 @@ def test_a_type_shows_in_every_view(clients: Clients, name: str) -> None:
     labels = f'vhost="/",queue="{name}"'
     text = scrape(broker)
     assert f'tanda_queue_wait_seconds_count{{{labels},class="quiet"}} 5\n' in text
+    # `histogram_quantile` interpolates up to the highest finite bound.
+    bounds = re.findall(f'tanda_queue_wait_seconds_bucket{{{labels},class="quiet",le="(.*)"', text)
+    assert [float(it) for it in bounds[-2:]] == [6 * 3600, float("inf")]
     assert f'tanda_job_type_dead_lettered_total{{{labels},type="invoice"}} 3' in text
     for command, shown in [
         ("queue show", "wait of quiet tenants"),

@@ -70,7 +70,7 @@ impl Family {
 
     fn encode_histograms(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let seconds = |ms| match ms {
-            u64::MAX => f64::MAX,
+            u64::MAX => f64::INFINITY,
             ms => ms as f64 / 1000.0,
         };
         let kind = MetricType::Histogram;
