@@ -13,7 +13,7 @@ from tanda import fila
 from broker import ADMIN_KEY, AUTHENTICATION, Broker, unpack
 from checks import HOUR_MS, having, until
 from client import TIMEOUT_S, Json
-from clients import Clients
+from clients import Clients, listed
 
 Start = Callable[..., Broker]
 ONE_AN_HOUR = {"max_deliveries": 1, "window_ms": HOUR_MS}
@@ -179,6 +179,19 @@ def test_a_pause_covers_later_queues_of_every_group(own: Clients, end: list[str]
     for queue in "abcd":
         own.send(queue, "acme", key="acme")
         assert own.amqp.basic_get(queue, True)[2] == b"acme"
+
+
+def test_all_advice_names_the_command_that_ends_a_pause(start_broker: Start) -> None:
+    broker = start_broker("--attention-threshold=200ms")
+    broker.tanda("tenant", "pause", "acme")
+    with Clients(broker) as clients:
+        clients.create("q", {})
+        clients.send("q", "x", key="acme")
+    findings = [*broker.api("GET", "queues/q/explain")["findings"]]
+    findings += report(broker, "acme")["q"]["findings"]
+    findings.append(listed(broker, "paused"))
+    advice = [it["advice"] for it in findings if it["code"] == "paused"]
+    assert ["`tanda tenant resume acme`" in it for it in advice] == [True] * 3, advice
 
 
 def test_a_login_that_sets_no_policies_pauses_only_its_own_queues(start_broker: Start) -> None:

@@ -134,14 +134,12 @@ fn paused(facts: &Facts<'_>, key: Option<&KeyReport>) -> Option<Finding> {
     );
     let waiting = counted(found.waiting, "job");
     let cause = format!("{subject} was paused {age} ago, and has {waiting} waiting.");
-    let flags = key_flag(found.key);
-    let command = facts.commands().queue("queue resume", &[name], &flags);
     let kind = key.map_or(ObjectKind::Queue, |_| ObjectKind::FairnessKey);
     let end = found.pause.remaining_ms.map(|ms| facts.now.after_ms(ms));
     let when = end.map_or_else(|| "only with a resume".to_owned(), |at| facts.when(at));
     let draft = Draft::new("paused", Severity::Warning, cause)
         .object(kind, found.key.unwrap_or(name))
-        .advice(format!("{command} ends the pause now."))
+        .advice(facts.commands().end_pause(name, found.key))
         .ends_at(end);
     Some(draft.ends(format!("The pause ends {when}.")))
 }

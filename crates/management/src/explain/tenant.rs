@@ -64,11 +64,10 @@ impl TenantFindings<'_> {
     fn paused(&self, pause: PauseReport, key: Option<&str>) -> Finding {
         let subject = key.map_or("whole queue", |_| "tenant");
         let cause = format!("The {subject} was paused {} ago.", rough(pause.elapsed_ms));
-        let resume = self.command("queue resume", &key_flag(key));
         let end = pause.remaining_ms.map(|ms| self.now.after_ms(ms));
         let when = end.map_or_else(|| "only with a resume".into(), |at| ahead(at.0, self.now.0));
         self.draft("paused", Severity::Warning, cause)
-            .advice(format!("{resume} ends the pause now."))
+            .advice(self.commands.end_pause(&self.sample.name, key))
             .ends_at(end)
             .ends(format!("The pause ends {when}."))
     }

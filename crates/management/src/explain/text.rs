@@ -39,6 +39,16 @@ impl Commands<'_> {
         }
     }
 
+    /// The advice for a pause. A queue does not report whether a tenant's pause is its own.
+    pub(crate) fn end_pause(self, queue: &str, key: Option<&str>) -> String {
+        let in_queue = self.queue("queue resume", &[queue], &key_flag(key));
+        let Some(key) = key else {
+            return format!("{in_queue} ends the pause.");
+        };
+        let everywhere = self.queue("tenant resume", &[key], "");
+        format!("{in_queue} ends a pause of this queue only. {everywhere} ends it in all queues.")
+    }
+
     /// Lists an exchange's bindings. Without `--vhost` the command covers every virtual host.
     pub(super) fn bindings(self, exchange: &str) -> String {
         match exchange {

@@ -75,7 +75,7 @@ pub(super) async fn pause(args: PauseArgs, target: Target) -> Result<(), Failure
     // Any message can have a TTL of its own, so the settings cannot rule that out.
     note("warning: a pause does not stop TTLs, so a job that has one can expire meanwhile");
     if has_key {
-        note("the pause covers only this queue; `tanda tenant pause` covers all that exist");
+        note("the pause covers only this queue; `tanda tenant pause` covers all queues");
     }
     Ok(())
 }

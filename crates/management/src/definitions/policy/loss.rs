@@ -76,7 +76,7 @@ impl QueueChange<'_> {
             messages: self.queue.held(),
             is_immediate: false,
             text: format!(
-                "rejects those that cost more than {}, the new limit of {}",
+                "reject those that cost more than {}, the new limit of {}",
                 grouped(it.cost_max),
                 quote(it.throttle)
             ),

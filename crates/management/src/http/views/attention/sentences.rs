@@ -208,13 +208,12 @@ impl Sentences<'_> {
         if self.subject.pause.is_none() {
             return self.with_explain(format!("A pause holds back {held}."));
         }
-        let resume = self.command("queue resume", None, &key_flag(self.key()));
         (
             format!(
                 "{} is paused, with {held} waiting.",
                 key_or(self.key(), "The queue")
             ),
-            format!("{resume} ends the pause."),
+            self.commands.end_pause(&self.entry.queue.name, self.key()),
         )
     }
 
