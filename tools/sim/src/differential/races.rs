@@ -57,8 +57,8 @@ impl Races<'_> {
 
     fn evicts_for_letters(&self, name: &str) -> bool {
         let overflows = |seen: &Observation| {
-            let ledger = &seen.queues.get(name)?.ledger;
-            Some(OVERFLOWS.map(|it| ledger.departed(it)))
+            let queue = seen.queues.get(name);
+            OVERFLOWS.map(|reason| queue.map_or(0, |it| it.ledger.departed(reason)))
         };
         self.arrivals(name) > 1 && overflows(self.after) > overflows(self.before)
     }
