@@ -1,6 +1,7 @@
-//! The buckets that each queue's declarations must keep to, whatever other queues declare.
+//! The buckets of each queue's declarations, and their limits.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::cost::FAIRNESS_COST_MAX;
 use tanda_model::{Millis, ThrottleLimit};
@@ -15,14 +16,21 @@ pub(super) struct Buckets {
     /// By queue.
     pub(super) declared: BTreeMap<&'static str, Vec<Throttle>>,
     pub(super) meters: BTreeMap<Bucket, Meter>,
-    /// The limit of each bucket without its override.
+    /// The lowest declared limit of each bucket.
     limits: BTreeMap<Bucket, ThrottleLimit>,
+    overridden: BTreeSet<Bucket>,
+    /// Until then, a group may not know the limits that only other groups declare.
+    pub(super) unknown_until: Option<Millis>,
 }
 
 impl Buckets {
     pub(super) fn new(scenario: &Scenario) -> Self {
-        let throttles = scenario.throttles.iter().chain(&scenario.variants);
-        let limits = BTreeMap::from_iter(throttles.flat_map(|throttle| {
+        let declared = scenario.queues.iter().flat_map(|it| &it.throttles);
+        let mut throttles = Vec::from_iter(declared.chain(&scenario.throttles));
+        throttles.extend(&scenario.variants);
+        // The last entry of a bucket stays.
+        throttles.sort_by_key(|it| Reverse(it.limit.max_deliveries));
+        let limits = BTreeMap::from_iter(throttles.into_iter().flat_map(|throttle| {
             let streams = scenario.streams.iter();
             streams.map(|it| (it.bucket(throttle), throttle.limit))
         }));
@@ -39,6 +47,8 @@ impl Buckets {
                 .map(|it| (*it.0, meter(*it.0, *it.1)))
                 .collect(),
             limits,
+            overridden: BTreeSet::new(),
+            unknown_until: None,
         }
     }
 
@@ -63,7 +73,7 @@ impl Buckets {
         cost.clamp(1, FAIRNESS_COST_MAX.into())
     }
 
-    /// A job of the stream that costs more must be dead-lettered.
+    /// A job of the stream that costs more must not be delivered.
     pub(super) fn cost_max(&self, stream: StreamSpec) -> u64 {
         let shared = self
             .of(stream)
@@ -72,23 +82,50 @@ impl Buckets {
         limits.min().unwrap_or(u64::MAX)
     }
 
+    /// A job of the stream that costs more must be dead-lettered.
+    pub(super) fn own_cost_max(&self, stream: StreamSpec) -> u64 {
+        let throttles = self.throttles(stream.queue).iter();
+        let limits = throttles.filter_map(|throttle| {
+            let bucket = stream.bucket(throttle);
+            let limit = self.own_limit(bucket, throttle)?;
+            (bucket.counts_cost && bucket.is_shared()).then_some(limit.max_deliveries)
+        });
+        limits.min().unwrap_or(u64::MAX)
+    }
+
     pub(super) fn on_delivery(&mut self, at: Millis, stream: StreamSpec, cost: u64) -> Check {
-        for bucket in Vec::from_iter(self.of(stream)) {
+        for throttle in self.throttles(stream.queue).to_vec() {
+            let bucket = stream.bucket(&throttle);
+            let own = self.own_limit(bucket, &throttle);
+            let own = own.filter(|_| Some(at) <= self.unknown_until);
             if let Some(meter) = self.meters.get_mut(&bucket) {
-                meter.on_delivery(at, if bucket.counts_cost { cost } else { 1 })?;
+                let amount = if bucket.counts_cost { cost } else { 1 };
+                meter.on_delivery_under(own.unwrap_or(meter.limit), at, amount)?;
             }
         }
         Ok(())
+    }
+
+    fn own_limit(&self, bucket: Bucket, declared: &Throttle) -> Option<ThrottleLimit> {
+        match self.overridden.contains(&bucket) {
+            true => Some(self.meters.get(&bucket)?.limit),
+            false => Some(declared.limit),
+        }
     }
 
     /// An override applies only in its unit, and replaces one in the other unit.
     pub(super) fn set_limit(&mut self, of: Bucket, own: Option<ThrottleLimit>, old_until: Millis) {
         for counts_cost in [false, true] {
             let bucket = Bucket { counts_cost, ..of };
+            let own = own.filter(|_| bucket == of);
+            match own {
+                Some(_) => self.overridden.insert(bucket),
+                None => self.overridden.remove(&bucket),
+            };
             if let Some((meter, declared)) =
                 self.meters.get_mut(&bucket).zip(self.limits.get(&bucket))
             {
-                meter.set_limit(own.filter(|_| bucket == of).unwrap_or(*declared), old_until);
+                meter.set_limit(own.unwrap_or(*declared), old_until);
             }
         }
     }

@@ -55,7 +55,19 @@ pub(super) fn scenario(seed: u64, random: &mut Random) -> Scenario {
         draw_pools(random, &mut it);
     }
     it.streams = draw_streams(random, &it);
+    if it.variants.is_empty() && random.one_in(2) {
+        lower_first_queues_limits(&mut it);
+    }
     it
+}
+
+/// Some jobs of the other queues then exceed a limit that their own queue does not declare.
+fn lower_first_queues_limits(scenario: &mut Scenario) {
+    let first = scenario.queues.iter_mut().take(1);
+    let throttles = first.flat_map(|it| &mut it.throttles);
+    for it in throttles.filter(|it| it.counts_cost && it.key != ThrottleKey::FairnessKey) {
+        it.limit.max_deliveries = it.limit.max_deliveries * 3 / 4;
+    }
 }
 
 fn draw_throttles(random: &mut Random, limit: ThrottleLimit) -> Vec<Throttle> {

@@ -24,12 +24,54 @@ pub fn a_job_is_dead_lettered_only_above_a_shared_limit() {
     ] {
         let scenario = two_queues(key, Costs::Mixed);
         let mut stream = Stream::new(0, scenario.streams[0], false);
-        stream.cost_max = Buckets::new(&scenario).cost_max(stream.spec);
+        stream.note_limits(&Buckets::new(&scenario));
         stream
             .costs
             .insert(1, scenario.scale.max_deliveries + excess);
         let result = stream.check_dead_letter(1).map_err(|it| it.invariant);
         assert_eq!(result, expected, "{key:?}, {excess} above the limit");
+    }
+}
+
+pub fn a_job_above_only_another_queues_limit_must_wait() {
+    let mut scenario = two_queues(ThrottleKey::None, Costs::Mixed);
+    let limit = scenario.scale.max_deliveries;
+    scenario.queues[0].throttles[0].limit.max_deliveries = limit - 2;
+    let mut buckets = Buckets::new(&scenario);
+    let mut stream = Stream::new(0, scenario.streams[1], false);
+    stream
+        .costs
+        .extend([(1, limit - 2), (2, limit - 1), (3, limit), (4, limit + 1)]);
+    stream.waiting.extend(1..=4);
+    stream.note_limits(&buckets);
+    assert_eq!(Vec::from_iter(stream.backlog()), [1, 4]);
+    assert!(stream.check_dead_letter(3).is_err());
+    assert!(
+        buckets
+            .on_delivery(Millis(0), stream.spec, limit - 1)
+            .is_err()
+    );
+
+    let bucket = stream.spec.bucket(&scenario.throttles[0]);
+    buckets.set_limit(bucket, Some(scenario.scale), Millis(0));
+    stream.note_limits(&buckets);
+    assert_eq!(Vec::from_iter(stream.backlog()), [1, 2, 3, 4]);
+}
+
+pub fn only_another_queues_limit_may_lapse_while_groups_declare_again() {
+    let mut scenario = two_queues(ThrottleKey::None, Costs::Mixed);
+    let limit = scenario.scale.max_deliveries;
+    scenario.queues[0].throttles[0].limit.max_deliveries = limit - 1;
+    for (stream, at, cost, is_allowed) in [
+        (1, 5, limit, true),
+        (1, 6, limit, false),
+        (1, 5, limit + 1, false),
+        (0, 5, limit, false),
+    ] {
+        let mut buckets = Buckets::new(&scenario);
+        buckets.unknown_until = Some(Millis(5));
+        let result = buckets.on_delivery(Millis(at), scenario.streams[stream], cost);
+        assert_eq!(result.is_ok(), is_allowed, "{stream}, {at}, {cost}");
     }
 }
 

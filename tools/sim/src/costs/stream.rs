@@ -1,12 +1,14 @@
 //! A stream keeps a backlog of jobs that have the same queue and keys.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Bound, RangeBounds};
 
 use tanda_model::{
     Event, Form, PublishBatch, PublishItem, PublishResult, PublishTarget, QueueEvent, QueueRequest,
 };
 
 use super::COST_HEADER;
+use super::buckets::Buckets;
 use super::throttle::{ACCOUNT_HEADER, Throttle, ThrottleKey};
 use crate::clients::settings::requests::{append, encode_amqp, encode_fila, span};
 use crate::failure::{Check, ensure};
@@ -55,8 +57,10 @@ pub(super) struct Stream {
     pub(super) leased: BTreeSet<u64>,
     /// The cost of every job, by tag.
     pub(super) costs: BTreeMap<u64, u64>,
-    /// The lowest limit that a shared bucket of the stream has had.
-    pub(super) cost_max: u64,
+    /// The lowest limit that the stream's queue has had for a shared bucket of the stream.
+    cost_max: u64,
+    /// The costs that exceed only a limit of another queue. Such a job waits.
+    excluded: (Bound<u64>, Bound<u64>),
     /// No job costs more than twice the limit.
     is_capped: bool,
     next_tag: u64,
@@ -114,6 +118,7 @@ impl Stream {
             leased: BTreeSet::new(),
             costs: BTreeMap::new(),
             cost_max: u64::MAX,
+            excluded: (Bound::Excluded(u64::MAX), Bound::Unbounded),
             is_capped,
             next_tag: number * 1_000_000,
         }
@@ -121,6 +126,14 @@ impl Stream {
 
     pub(super) fn cost(&self, tag: u64) -> u64 {
         self.costs.get(&tag).copied().unwrap_or(0)
+    }
+
+    /// Call when a limit may have changed.
+    pub(super) fn note_limits(&mut self, buckets: &Buckets) {
+        let own = buckets.own_cost_max(self.spec);
+        self.cost_max = self.cost_max.min(own);
+        let common = buckets.cost_max(self.spec);
+        self.excluded = (Bound::Excluded(common), Bound::Included(own));
     }
 
     pub(super) fn check_dead_letter(&self, tag: u64) -> Check {
@@ -132,9 +145,10 @@ impl Stream {
         })
     }
 
-    /// The tags of the jobs that can be delivered, oldest first.
+    /// The tags of the jobs that can be delivered or dead-lettered, oldest first.
     pub(super) fn backlog(&self) -> impl Iterator<Item = u64> {
-        self.waiting.difference(&self.leased).copied()
+        let all = self.waiting.difference(&self.leased).copied();
+        all.filter(|it| !self.excluded.contains(&self.cost(*it)))
     }
 
     /// Keeps more jobs in the backlog than twice `limit` lets through at once.

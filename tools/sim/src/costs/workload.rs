@@ -83,10 +83,10 @@ impl<'a> Workload<'a> {
         match self.random.below(6) {
             0 | 1 => self.set_limit(target)?,
             2 => {
-                self.operator().restart_node()?;
+                self.interrupt_groups(|it| it.restart_node())?;
                 self.list_jobs()?;
             }
-            3 => self.operator().move_queue(target.queue)?,
+            3 => self.interrupt_groups(|it| it.move_queue(target.queue))?,
             _ => {}
         }
         let hold = self.random.pick(&Hold::ALL);
@@ -107,6 +107,21 @@ impl<'a> Workload<'a> {
 
     pub(super) fn run_undisturbed_phase(&mut self) -> Check {
         self.finish_phase(&|_| true, None)
+    }
+
+    /// Runs an action after which groups must tell the meta group their declarations again.
+    fn interrupt_groups(&mut self, action: impl FnOnce(&mut Operator<'_, 'a>) -> Check) -> Check {
+        self.receive()?;
+        action(&mut self.operator())?;
+        let until = self.settled_at();
+        self.buckets.unknown_until = self.scenario.has_grants().then_some(until);
+        Ok(())
+    }
+
+    /// When all groups follow a limit that has just changed.
+    fn settled_at(&self) -> Millis {
+        let now = self.client.broker.now;
+        now.after_ms(self.scenario.limit_delay_ms())
     }
 
     fn finish_phase(
@@ -198,7 +213,7 @@ impl<'a> Workload<'a> {
 
     fn note_limits(&mut self) {
         for it in &mut self.streams {
-            it.cost_max = it.cost_max.min(self.buckets.cost_max(it.spec));
+            it.note_limits(&self.buckets);
         }
     }
 
@@ -266,12 +281,7 @@ impl<'a> Workload<'a> {
         if self.canary != Canary::ForgottenBucketLimits {
             throttle.set_limit(&mut self.client, bucket.value, own)?;
         }
-        let old_until = self
-            .client
-            .broker
-            .now
-            .after_ms(self.scenario.limit_delay_ms());
-        self.buckets.set_limit(bucket, own, old_until);
+        self.buckets.set_limit(bucket, own, self.settled_at());
         self.note_limits();
         Ok(())
     }
