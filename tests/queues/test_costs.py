@@ -104,3 +104,28 @@ def test_status_reports_each_fault_and_definitions_keep_the_unit(start_broker: S
     copy = start_broker()
     Deployment(copy).apply(exported)
     assert copy.api("GET", "throttles")["throttles"] == [having(counts="cost")] * 4
+
+
+@pytest.mark.parametrize("protocol", ["fila", "amqp", "firemq", "amaquet"])
+@pytest.mark.parametrize(("body_bytes", "header_bytes"), [(5_000, 0), (50_000, 5_000)])
+def test_a_throttle_reads_the_headers_of_a_large_job(
+    clients: Clients, name: str, protocol: str, body_bytes: int, header_bytes: int
+) -> None:
+    throttle = tokens(name, 10) | {"key": ["header:to"]}
+    clients.create(name, {"cost-header": "cost", "throttles": [throttle]})
+    for number, to in enumerate("aab"):
+        body = str(number).ljust(body_bytes)
+        headers = {"a-padding": "x" * header_bytes, "cost": "6", "to": to}
+        match protocol:
+            case "fila":
+                clients.send(name, body, headers)
+            case "amqp":
+                clients.publish(name, body, headers=headers)
+            case "firemq":
+                clients.fire.publish("", name, body.encode(), headers=headers, persistent=True)
+                assert clients.fire.confirmed() == {}
+            case _:
+                message = {"payload": body, "headers": headers}
+                clients.amaquet.call("queue.push", queue=name, messages=[message])
+    clients.wait_for_depth(name, 3)
+    assert [clients.get(name, auto_ack=True)[2].strip(b'" ') for _ in range(2)] == [b"0", b"2"]

@@ -205,12 +205,21 @@ impl Stream {
         ];
         headers.extend(text.map(|it| (COST_HEADER, it)));
         let name = append(data, queue);
+        // The broker reads only the first 4 KiB of a job to find its headers.
+        let payload = vec![
+            0;
+            if self.next_tag.is_multiple_of(16) {
+                5_000
+            } else {
+                0
+            }
+        ];
         let start = data.len();
         let (form, target) = if costs == Costs::Mixed {
-            encode_amqp(data, ["", queue], &headers, &[]);
+            encode_amqp(data, ["", queue], &headers, &payload);
             (Form::Amqp, PublishTarget::Route)
         } else {
-            encode_fila(data, &headers, &[]);
+            encode_fila(data, &headers, &payload);
             (Form::Fila, PublishTarget::Name(name))
         };
         PublishItem {

@@ -210,8 +210,10 @@ impl BucketFinder<'_> {
     }
 
     fn needs_attributes(&self, message: Subject) -> bool {
+        let may_have_returned =
+            || cost_header(self.queue).is_some() && !self.queue.settings().moves_dead_letters();
         message.flags.has(Flags::ATTRIBUTES)
-            && self.key_parts().any(|it| it.kind == KeyKind::Attribute)
+            && (may_have_returned() || self.key_parts().any(|it| it.kind == KeyKind::Attribute))
     }
 
     fn key_parts(&self) -> impl Iterator<Item = &KeyPart> {
@@ -253,9 +255,12 @@ impl BucketFinder<'_> {
         let mut read = cx
             .journal
             .read_content(message.at, first, &mut scratch.content);
-        let behind = Content::new(form, &scratch.content).attributes_at();
-        let cut = first < message.len && behind.is_none();
-        if cut && read.is_read() {
+        let payload = Content::new(form, &scratch.content).payload_range();
+        if let Some(payload) = payload.as_ref().filter(|_| first < message.len) {
+            // An envelope has no headers unless it is whole, so give the prefix an empty payload.
+            scratch.content.truncate(payload.start - size_of::<u32>());
+            scratch.content.extend(0_u32.to_be_bytes());
+        } else if first < message.len && read.is_read() {
             scratch.content.clear();
             let all = (message.at, message.len);
             read = cx.journal.read_content(all.0, all.1, &mut scratch.content);
@@ -265,7 +270,7 @@ impl BucketFinder<'_> {
         }
         if scratch.content.len() == message.len as usize {
             scratch.split_attributes(form);
-        } else if let Some(behind) = behind.and_then(|at| u32::try_from(at).ok()) {
+        } else if let Some(behind) = payload.and_then(|it| u32::try_from(it.end).ok()) {
             let at = Lsn(message.at.0 + u64::from(behind));
             let left = message.len.saturating_sub(behind);
             read = cx.journal.read_content(at, left, &mut scratch.attributes);
