@@ -9,7 +9,7 @@ import tanda
 
 from broker import Broker
 from checks import HOUR_MS, having, until
-from client import Json
+from client import TIMEOUT_S, Json
 from clients import Clients, listed
 from deployment import PRUNE, Deployment, job_queue
 
@@ -71,6 +71,58 @@ def test_a_job_above_the_limit_is_dead_lettered_and_can_be_redriven(
     application.wait_for(10, 11)
 
 
+@pytest.mark.parametrize("size", [1, 100_000])
+def test_only_a_job_that_an_exchange_has_returned_waits(
+    clients: Clients, name: str, size: int
+) -> None:
+    broker, failed = clients.broker, f"{name}-failed"
+    clients.amqp.queue_declare(failed, durable=True)
+    route = {"dead-letter-exchange": "", "dead-letter-routing-key": failed}
+    clients.create(name, limited(name, 10) | route)
+    clients.amqp.basic_consume(name, print)
+
+    def wait_for_letter() -> None:
+        until(lambda: broker.api("GET", f"queues/{failed}/messages")["messages"], "it has failed")
+
+    clients.publish(name, "x" * size, headers={"tanda-cost": 11})
+    wait_for_letter()
+    broker.tanda("redrive", failed)
+    wait_for_letter()
+
+    _, properties, body = clients.get(failed, auto_ack=True)
+    clients.publish(name, body, headers=properties.headers)
+    wait_for_letter()
+
+    clients.update(name, {"dead-letter-routing-key": name})
+    broker.tanda("redrive", failed)
+    until(lambda: broker.api("GET", f"queues/{name}")["counts"]["delayed"], "it waits")
+    assert broker.api("GET", f"queues/{name}")["ledger"]["arrived"] == 5
+
+
+def test_exchanges_copy_a_job_above_the_limit_only_once(clients: Clients, name: str) -> None:
+    queues = [f"{name}-{it}" for it in range(4)]
+    clients.amqp.exchange_declare(name, "fanout", durable=True)
+    for queue in queues:
+        clients.create(queue, limited(name, 10) | {"dead-letter-exchange": name})
+        clients.amqp.queue_bind(queue, name)
+        clients.amqp.basic_consume(queue, print)
+    clients.send(queues[0], "job", {"tanda-cost": "11"})
+
+    def reports() -> list[Json]:
+        return [clients.broker.api("GET", f"queues/{it}") for it in queues]
+
+    until(lambda: all(it["counts"]["delayed"] for it in reports()), "a copy waits in each queue")
+    assert [it["ledger"]["arrived"] for it in reports()] == [2, 1, 1, 1]
+
+
+def test_the_report_of_a_job_above_the_limit_has_its_error(application: Application) -> None:
+    options = application.summarize.options(tenant="acme", cost=11, track=True)
+    handle = options.send(tokens=11).handle
+    application.jobs.start()
+    assert application.jobs.wait(handle, TIMEOUT_S) == "failed"
+    assert "the job costs 11" in application.jobs.inspect(handle).error
+
+
 def test_a_job_above_the_limit_of_its_tenant_runs(broker: Broker, name: str) -> None:
     with Application(broker, name, limited(name, 10, key=["fairness-key"])) as application:
         application.send(11)
@@ -129,6 +181,22 @@ def test_a_command_that_lowers_a_limit_needs_a_confirmation(
     broker.tanda("policy", "delete", name)
     broker.tanda("throttle", "limit", name, "30/1h")
     assert "cost more than 9," in broker.tanda("throttle", "limit", name, "none", status=2)
+
+
+def test_a_limit_that_covers_more_jobs_needs_a_confirmation(clients: Clients, name: str) -> None:
+    keyed = limited(name, 10, key=["header:to"])
+    lenient = limited(name, 10, key=["header:to"], when_key_missing="unthrottled")
+    clients.create(name, lenient)
+    clients.send(name, "job", {"tanda-cost": "11", "tokens": "11"})
+
+    def losses(settings: Json) -> int:
+        return len(
+            clients.broker.api("POST", f"queues/{name}/settings/dry-run", settings)["losses"]
+        )
+
+    assert [losses(it) for it in [lenient, keyed, {"cost-header": "tokens"}]] == [0, 1, 1]
+    clients.update(name, keyed)
+    assert losses(lenient) == 0
 
 
 def test_definitions_that_lower_a_limit_need_a_confirmation(start_broker: Start) -> None:

@@ -18,6 +18,8 @@ use crate::leader::queue::throttled::list_turns::ListTurn;
 use crate::leader::queue::throttled::{AboveLimitWait, BucketRef};
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Messages;
+use crate::leader::store::reports::ReportLog;
+use crate::leader::x_death::copies::marks_dead_letter;
 use crate::leader::x_death::death::Reason;
 use crate::state::queue::entries::Slot;
 use crate::throttle::availability::Availability;
@@ -115,6 +117,7 @@ impl AboveLimit {
                 job.limit.max_deliveries,
                 Duration::from_millis(job.limit.window_ms)
             );
+            ReportLog::new(store, index).on_failure(cx, job.message, error.as_bytes());
             let mut causes = Causes::default();
             causes.push(slot, DeadLetterReason::Rejected, error.as_bytes());
             Classifier::new(store).store_causes(cx, index, &mut causes);
@@ -122,20 +125,17 @@ impl AboveLimit {
         Messages::new(store).dead_letter_messages(cx, index, &slots, Reason::Rejected);
     }
 
-    /// A full disk has no room for the error, and an exchange could return a job without end.
+    /// A full disk has no room for the error. A rejection is exempt from the limits on cycles and
+    /// copies, so exchanges could repeat and multiply a job without end.
     fn may_dead_letter(&self, store: &QueueStore, index: QueueIndex, scratch: &Scratch) -> bool {
         let queue = store.queue(index);
         let content = Content::new(queue.entries.at(self.slot).flags.form(), &scratch.content);
-        let name = &*queue.identity().name;
-        let has_returned = || {
-            History::of(content)
-                .deaths
-                .iter()
-                .any(|it| it.queue == name)
-        };
+        // A redrive and a publisher keep `x-death`, but not the mark.
+        let was_rejected = marks_dead_letter(&scratch.attributes)
+            && (History::of(content).deaths.iter()).any(|it| it.reason == Reason::Rejected.name());
         queue.settings().has_dead_letter_target()
             && !store.space().is_full
             && !(queue.job_batches.as_ref()).is_some_and(|it| it.is_cancelled(self.slot))
-            && (queue.settings().moves_dead_letters() || !has_returned())
+            && (queue.settings().moves_dead_letters() || !was_rejected)
     }
 }

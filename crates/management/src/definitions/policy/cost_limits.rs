@@ -1,8 +1,8 @@
 //! Finds the changes after which a job can cost more than a shared bucket allows.
 
 use tanda_model::{
-    KeyKind, KeyPart, ThrottleLimit, ThrottleSpec, ThrottleUnit, manage::policy::ThrottleOverride,
-    settings::QueueSettings,
+    KeyKind, KeyPart, MissingThrottleKey::SharedBucket, ThrottleLimit, ThrottleSpec, ThrottleUnit,
+    manage::policy::ThrottleOverride, settings::QueueSettings,
 };
 
 /// Whether a throttle dead-letters a job above its limit. In a tenant's own bucket, the job runs.
@@ -24,11 +24,14 @@ pub(super) struct LoweredLimit<'a> {
 }
 
 impl<'a> LoweredLimit<'a> {
-    /// A new throttle counts as lowered.
+    /// A throttle counts as lowered if it is new, covers more jobs or reads other costs.
     pub(super) fn of_settings(old: &QueueSettings, new: &'a QueueSettings) -> Option<Self> {
+        let header = |it: &QueueSettings| it.costs.as_ref()?.header.clone();
+        let has_new_costs = header(new).is_some() && header(new) != header(old);
         shared(new).find_map(|spec| {
             let cost_max = smallest(&spec.limits)?;
-            let is_lower = declared(old, spec).is_none_or(|before| cost_max < before);
+            let before = declared(old, spec).filter(|_| !has_new_costs);
+            let is_lower = before.is_none_or(|before| cost_max < before);
             is_lower.then_some(Self {
                 throttle: &spec.name,
                 cost_max,
@@ -65,7 +68,8 @@ impl<'a> LoweredLimit<'a> {
 /// The highest cost that a queue and its policies allow in the buckets of `spec`.
 fn declared(settings: &QueueSettings, spec: &ThrottleSpec) -> Option<u64> {
     let same = shared(settings).filter(|it| it.name == spec.name && it.key == spec.key);
-    same.filter_map(|it| smallest(&it.limits)).min()
+    let covering = same.filter(|it| [spec.missing, SharedBucket].contains(&it.missing));
+    covering.filter_map(|it| smallest(&it.limits)).min()
 }
 
 fn shared(settings: &QueueSettings) -> impl Iterator<Item = &ThrottleSpec> {

@@ -92,7 +92,7 @@ impl CostText<'_> {
         const OF_OTHER_QUEUE: &str = "Give both queues the same limit";
         match self.limit_source {
             Some(LimitSource::Own) => (
-                "it has no dead-letter target, an exchange has returned it, or the disk is full"
+                "it has no dead-letter target, it is already a dead letter, or the disk is full"
                     .to_owned(),
                 "Raise the limit, set a dead-letter queue, free disk space",
             ),
