@@ -99,6 +99,21 @@ def test_only_a_job_that_an_exchange_has_returned_waits(
     assert broker.api("GET", f"queues/{name}")["ledger"]["arrived"] == 5
 
 
+def test_a_job_above_the_limit_can_return_from_the_queues_own_dead_letters(
+    clients: Clients, name: str
+) -> None:
+    broker = clients.broker
+    clients.create(name, limited(name, 10))
+    clients.amqp.queue_bind(f"{name}.dlq", "amq.direct", name)
+    route = ["--dead-letter-exchange=amq.direct", f"--dead-letter-routing-key={name}"]
+    broker.tanda("policy", "set", name, f"^{name}$", "--apply-to=fila_queues", *route)
+    clients.amqp.basic_consume(name, print)
+    clients.send(name, "job", {"tanda-cost": "11"})
+    clients.wait_for_depth(f"{name}.dlq", 1)
+    broker.tanda("redrive", name)
+    clients.wait_for_depth(f"{name}.dlq", 1)
+
+
 def test_exchanges_copy_a_job_above_the_limit_only_once(clients: Clients, name: str) -> None:
     queues = [f"{name}-{it}" for it in range(4)]
     clients.amqp.exchange_declare(name, "fanout", durable=True)

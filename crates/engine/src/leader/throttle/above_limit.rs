@@ -129,9 +129,11 @@ impl AboveLimit {
     /// copies, so exchanges could repeat and multiply a job without end.
     fn may_dead_letter(&self, store: &QueueStore, index: QueueIndex, scratch: &Scratch) -> bool {
         let queue = store.queue(index);
-        let content = Content::new(queue.entries.at(self.slot).flags.form(), &scratch.content);
-        // A redrive and a publisher keep `x-death`, but not the mark.
+        let entry = queue.entries.at(self.slot);
+        let content = Content::new(entry.flags.form(), &scratch.content);
+        // A publisher can send `x-death`, but no mark. A redrive removes the mark or is counted.
         let was_rejected = marks_dead_letter(&scratch.attributes)
+            && entry.redrives == 0
             && (History::of(content).deaths.iter()).any(|it| it.reason == Reason::Rejected.name());
         queue.settings().has_dead_letter_target()
             && !store.space().is_full
