@@ -195,6 +195,21 @@ fn time_is_shared_between_many_tenants_whose_concurrent_jobs_have_one_length() {
 }
 
 #[test]
+fn time_is_shared_if_a_pool_mostly_runs_the_equal_jobs_of_one_tenant() {
+    // A longer buffer needs a longer run, because the first long jobs fill it.
+    let shapes = [(3, 8, 8, 15_000), (6, 4, 16, 60_000)];
+    assert_fair(&shapes.map(|(count, concurrency, prefetch, duration_ms)| {
+        let pools = Pools {
+            spread_percent: 0,
+            duration_ms,
+            ..Pools::new(count, concurrency, prefetch)
+        };
+        let tenants = [tenant(1, 400), tenant(20, 10)];
+        least_share(&pools, &tenants.map(|it| Tenant { backlog: 300, ..it }))
+    }));
+}
+
+#[test]
 fn repeating_turns_are_not_taken_for_concurrent_jobs() {
     let cases = [
         &[10, 30][..],

@@ -95,6 +95,11 @@ impl Concurrency {
         self.overtaken.0 = self.overtaken.0.max(overtaken);
         self.open_max = self.open_max.max(open);
         if self.lower_bound() == 1 {
+            if before.0 > 1 {
+                let jobs = self.jobs().min(before.1);
+                let job_ms = self.ends.job_ms(jobs, &job, now);
+                self.equal_jobs.assume(jobs, job_ms, job.account);
+            }
             self.equal_jobs
                 .on_finish((job, now), nth, self.open_max, &self.ends);
             self.others = self.equal_jobs.concurrency() - 1;

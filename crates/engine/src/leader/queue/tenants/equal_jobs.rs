@@ -32,11 +32,26 @@ struct Guess {
     tolerance_ms: u64,
     score: usize,
     is_confirmed: bool,
+    /// The repeating turns of several tenants could keep a wrong assumption alive.
+    only_account: Option<u32>,
 }
 
 impl EqualJobs {
     pub(super) fn concurrency(&self) -> usize {
         (self.guess.as_ref().filter(|it| it.is_confirmed)).map_or(1, |it| it.concurrency)
+    }
+
+    /// Keeps the concurrency that overtaking jobs have shown, while only one tenant's equal jobs
+    /// follow. No search could find it in those.
+    pub(super) fn assume(&mut self, concurrency: usize, job_ms: u64, account: u32) {
+        self.guess = Some(Guess {
+            concurrency,
+            job_ms,
+            tolerance_ms: 1 + job_ms / 16 / concurrency as u64,
+            score: SAMPLE_JOBS,
+            is_confirmed: true,
+            only_account: Some(account),
+        });
     }
 
     /// Call when the `nth` job of a request has finished, while no job overtakes another.
@@ -47,8 +62,10 @@ impl EqualJobs {
         open_max: usize,
         ends: &Ends,
     ) {
-        self.guess
-            .take_if(|it| !it.survives(ends.job_ms(it.concurrency, &job, now)));
+        self.guess.take_if(|it| {
+            it.only_account.is_some_and(|only| only != job.account)
+                || !it.survives(ends.job_ms(it.concurrency, &job, now))
+        });
         if self.guess.is_some() || now < self.sample_from {
             return;
         }
@@ -92,6 +109,7 @@ impl EqualJobs {
             tolerance_ms,
             score: 0,
             is_confirmed: false,
+            only_account: None,
         })
     }
 }
