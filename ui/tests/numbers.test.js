@@ -66,7 +66,7 @@ test("recent failures cover five minutes in any period, and one sample has no to
   await stat("Recent failures").getByText("300 of 300 in about 5 min").waitFor();
   hasPast = false;
   await page.reload();
-  await ui.region("Failures").getByText("1/s").waitFor();
+  await ui.region("Failures").getByText("1/s", { exact: true }).first().waitFor();
   assert.equal(await page.locator(".legend").getByText("0 total").count(), 0);
 });
 
