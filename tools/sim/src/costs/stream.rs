@@ -206,14 +206,8 @@ impl Stream {
         headers.extend(text.map(|it| (COST_HEADER, it)));
         let name = append(data, queue);
         // The broker reads only the first 4 KiB of a job to find its headers.
-        let payload = vec![
-            0;
-            if self.next_tag.is_multiple_of(16) {
-                5_000
-            } else {
-                0
-            }
-        ];
+        let is_large = self.next_tag.is_multiple_of(16);
+        let payload = vec![0; if is_large { 5_000 } else { 0 }];
         let start = data.len();
         let (form, target) = if costs == Costs::Mixed {
             encode_amqp(data, ["", queue], &headers, &payload);
