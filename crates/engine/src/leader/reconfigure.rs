@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::manage::policy::Reply;
 use tanda_model::settings::{HistoryMode, QueueSettings};
@@ -20,7 +21,7 @@ use crate::leader::queue::tenants::TenantGate;
 use crate::leader::store::access::QueueParts;
 use crate::leader::store::dedup_keys::DedupKeys;
 use crate::leader::store::lease_log::LeaseLog;
-use crate::leader::throttle::queue_keys;
+use crate::leader::throttle::{namespace, queue_keys};
 use crate::record::queue::QueueRecord;
 use crate::throttle::rules::Declarer;
 
@@ -202,6 +203,36 @@ impl Reconfigurer<'_> {
         }
     }
 
+    /// Both groups of a move declare the throttles during the pause, so that the target has done so
+    /// before the source withdraws them. Returns the work.
+    fn set_frozen_throttles(&mut self, now: Millis, index: QueueIndex) -> usize {
+        let mut work = 1;
+        if self.core.placement(index) == QueuePlacement::Copying {
+            return work;
+        }
+        let matched = self.find_policies(index, &mut work);
+        let LeaderCore {
+            store, throttles, ..
+        } = &mut *self.core;
+        let (queue, config) = (store.queue(index), store.config());
+        let overlay = matched.map(|it| Overlay::new(queue.definition(), it, &config.defaults));
+        let settings = overlay
+            .as_ref()
+            .map_or_else(|| queue.settings(), |it| &it.settings);
+        let own = settings.throttles.as_deref().map_or(&[][..], Vec::as_slice);
+        let own = queue_keys::resolve(store, throttles, index, own, &[]);
+        let logged = queue.clients().throttles;
+        let of_consumers = logged
+            .iter()
+            .flat_map(|it| it.iter())
+            .flat_map(|it| it.iter());
+        let all = (own.into_iter().map(|it| (it, Declarer::Queue)))
+            .chain(of_consumers.map(|it| (it.0.clone(), Declarer::Consumer)));
+        let namespace = namespace::of(config, queue.identity().vhost);
+        throttles.declare_frozen(queue.identity().id, namespace, all, now);
+        work
+    }
+
     /// Ends a step. Pending orderings apply here, before the next request can add a message.
     pub(crate) fn apply_pending_policies(&mut self, cx: &mut Cx<'_>) {
         while let Some(id) = self.core.agenda_mut().policies.emptied.pop_first() {
@@ -214,7 +245,7 @@ impl Reconfigurer<'_> {
     /// Gives a queue the policies that match it, and returns the work.
     pub(crate) fn match_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> usize {
         if self.core.placement(index).is_frozen() {
-            return 1;
+            return self.set_frozen_throttles(cx.now, index);
         }
         // New settings may need an index of the lanes, or a record of the leases.
         let queue = self.core.queue(index);

@@ -32,7 +32,7 @@ impl ThrottleMerge {
             return Ok(None);
         }
         if group.is_meta() || subkind != Subkind::State as u8 {
-            return Ok(group.is_meta().then_some(record));
+            return Ok((group.is_meta() && subkind != Subkind::Remote as u8).then_some(record));
         }
         let _distance = reader.u64()?;
         let state = record.get(reader.offset()..).unwrap_or_default();

@@ -1,9 +1,7 @@
-//! Compares declarations of throttles, and registers those of other groups.
+//! Compares the declarations of a throttle's name.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::{
-    GroupId, KeyPart, Millis, SubscribeError, ThrottleLimit, ThrottleSpec, ThrottleUnit,
-};
+use tanda_model::{KeyPart, SubscribeError, ThrottleSpec, ThrottleUnit};
 
 use super::entry::Throttle;
 use super::registry::Throttles;
@@ -83,50 +81,5 @@ impl<'a> Variants<'a> {
             Some(it) => it.marked_key(),
             None => ThrottleUnit::join(&spec.key, Some(spec.counts)),
         }
-    }
-}
-
-/// Only in the meta group.
-pub(crate) struct RemoteDeclarations<'a>(pub(crate) &'a mut Throttles);
-
-impl RemoteDeclarations<'_> {
-    /// Adds a data group's declaration, whose name is qualified.
-    pub(crate) fn declare(
-        &mut self,
-        group: GroupId,
-        spec: &ThrottleSpec,
-        replaceable: &[ThrottleLimit],
-        now: Millis,
-    ) {
-        let at = self.0.find_or_add(&spec.name, &spec.key);
-        let kept = self.0.overrides.history_limits(&spec.name);
-        if let Some(it) = self.0.at_mut(at) {
-            it.remote.push(group);
-            if it.subscribers == 0 && !it.is_marked {
-                it.counts = spec.counts;
-            }
-            it.rules.keep_for_overrides(kept, now);
-            it.rules.declare(spec, replaceable, now);
-        }
-        self.0.on_subscribers_changed(at);
-    }
-
-    pub(crate) fn withdraw(
-        &mut self,
-        group: GroupId,
-        spec: &ThrottleSpec,
-        replaceable: &[ThrottleLimit],
-        now: Millis,
-    ) {
-        let Some(at) = self.0.find(&spec.name, &spec.key) else {
-            return;
-        };
-        if let Some(it) = self.0.at_mut(at) {
-            if let Some(position) = it.remote.iter().position(|it| *it == group) {
-                it.remote.remove(position);
-            }
-            it.rules.withdraw(spec, replaceable, now);
-        }
-        self.0.on_withdrawn(at);
     }
 }

@@ -9,6 +9,7 @@ use tanda_model::{
     GroupId, KeyKind, KeyPart, Millis, ThrottleName, ThrottleSpec, ThrottleUnit, VhostId,
 };
 
+use super::groups::remote::RemoteDeclaration;
 use super::rules::Rules;
 
 /// The granularity of a throttle's key.
@@ -69,8 +70,8 @@ pub(crate) struct Throttle {
     /// Declaring subscribers per queue.
     pub(crate) queues: BTreeMap<QueueIndex, u32>,
     pub(crate) subscribers: u32,
-    /// The data groups that declare it.
-    pub(crate) remote: Vec<GroupId>,
+    /// Only in the meta group.
+    pub(crate) remote: BTreeMap<GroupId, RemoteDeclaration>,
     pub(crate) ownership: Ownership,
     pub(crate) buckets: u32,
 }
@@ -92,7 +93,7 @@ impl Throttle {
             rules: Rules::default(),
             queues: BTreeMap::new(),
             subscribers: 0,
-            remote: Vec::new(),
+            remote: BTreeMap::new(),
             ownership: Ownership::Meta,
             buckets: 0,
         }
@@ -129,7 +130,7 @@ impl Throttle {
         ThrottleName::parse(&self.name).name
     }
 
-    pub(crate) const fn is_declared(&self) -> bool {
+    pub(crate) fn is_declared(&self) -> bool {
         self.subscribers > 0 || !self.remote.is_empty()
     }
 
@@ -151,7 +152,7 @@ impl Throttle {
 
     /// In the meta group: whether this data group, and nothing else, needs the history.
     pub(crate) fn is_only_for(&self, group: GroupId) -> bool {
-        self.remote == [group] && self.subscribers == 0 && self.overlapping.is_empty()
+        self.remote.keys().eq([&group]) && self.subscribers == 0 && self.overlapping.is_empty()
     }
 
     pub(crate) const fn owner(&self) -> Option<GroupId> {

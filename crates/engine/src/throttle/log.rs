@@ -5,10 +5,11 @@
 //! as an upper bound for all charges up to a position. Recovery counts a charge at that bound, or
 //! at startup if the log has none.
 
-use tanda_model::{GroupId, Lsn, Millis, QueueId};
+use tanda_model::{GroupId, Lsn, Millis, MissingThrottleKey, QueueId, ThrottleLimit};
 
 use super::buckets::BucketKey;
 use super::entry::Throttle;
+use super::groups::remote::RemoteDeclaration;
 use super::groups::term::TERM_MS_MIN;
 use super::permits::{BucketAmount, Released};
 use super::registry::Throttles;
@@ -27,6 +28,7 @@ pub(super) enum Subkind {
     Term = 4,
     Owner = 5,
     Merged = 6,
+    Remote = 7,
 }
 
 /// The bytes of a state record that hold its offset from the snapshot position.
@@ -52,7 +54,7 @@ impl Throttles {
             record.push(Subkind::Charged as u8);
             put_released(record, released);
             if let Some(rules) = rules {
-                put_limits(record, rules);
+                put_limits(record, rules.kept());
             }
         });
         charged.clear();
@@ -135,6 +137,29 @@ impl Throttles {
         }
     }
 
+    pub(crate) fn write_remote(
+        &self,
+        log: &mut RecordWriter<'_>,
+        throttle: u32,
+        group: GroupId,
+        declaration: Option<&RemoteDeclaration>,
+    ) {
+        if let Some(it) = self.at(throttle).filter(|_| self.logs_remote) {
+            put_remote(log.record, log.now, it, group, declaration);
+            log.journal.append(log.record);
+        }
+    }
+
+    /// Logs the declarations that arrived before the cluster was finalized.
+    pub(crate) fn begin_logging_remote(&mut self, log: &mut RecordWriter<'_>) {
+        self.logs_remote = true;
+        for (at, it) in self.iter() {
+            for (group, declaration) in &it.remote {
+                self.write_remote(log, at, *group, Some(declaration));
+            }
+        }
+    }
+
     /// Writes snapshot records for the buckets from `from` on. Returns the next index, or `None` at
     /// the end.
     pub(crate) fn snapshot_buckets(
@@ -150,6 +175,9 @@ impl Throttles {
         for (_, it) in self.iter().take_while(|_| from == 0) {
             if let Some(owner) = it.owner() {
                 put_owner(out.push_mut(Vec::new()), now, it, owner);
+            }
+            for (group, declaration) in it.remote.iter().filter(|_| self.logs_remote) {
+                put_remote(out.push_mut(Vec::new()), now, it, *group, Some(declaration));
             }
         }
         let end = self.buckets.end();
@@ -215,7 +243,7 @@ pub(crate) fn detach_state(record: &mut [u8]) {
 }
 
 pub(super) fn put_state_head(record: &mut Vec<u8>, throttle: &Throttle, buckets: usize) {
-    put_limits(record, &throttle.rules);
+    put_limits(record, throttle.rules.kept());
     put_short(record, throttle.name.as_bytes());
     encode_key(record, &throttle.marked_key());
     put_len(record, buckets);
@@ -234,6 +262,28 @@ fn put_owner(record: &mut Vec<u8>, now: Millis, throttle: &Throttle, owner: Grou
     encode_key(record, &throttle.marked_key());
 }
 
+fn put_remote(
+    record: &mut Vec<u8>,
+    now: Millis,
+    throttle: &Throttle,
+    group: GroupId,
+    declaration: Option<&RemoteDeclaration>,
+) {
+    begin(record, Kind::Throttle, QueueId(0), now);
+    record.extend([Subkind::Remote as u8, group.0]);
+    put_short(record, throttle.name.as_bytes());
+    encode_key(record, &throttle.marked_key());
+    let Some(RemoteDeclaration { spec, replaceable }) = declaration else {
+        return record.push(0);
+    };
+    record.push(match spec.missing {
+        MissingThrottleKey::SharedBucket => 1,
+        MissingThrottleKey::Unthrottled => 2,
+    });
+    put_limits(record, spec.limits.iter().copied());
+    put_limits(record, replaceable.iter().copied());
+}
+
 fn put_term(record: &mut Vec<u8>, now: Millis, term_ms: u64) {
     begin(record, Kind::Throttle, QueueId(0), now);
     record.push(Subkind::Term as u8);
@@ -245,10 +295,9 @@ fn put_released(record: &mut Vec<u8>, released: Released) {
     record.extend_from_slice(&released.by.0.to_be_bytes());
 }
 
-fn put_limits(record: &mut Vec<u8>, rules: &Rules) {
-    let kept = rules.kept();
-    put_varint(record, kept.len() as u64);
-    for limit in kept {
+fn put_limits(record: &mut Vec<u8>, limits: impl ExactSizeIterator<Item = ThrottleLimit>) {
+    put_varint(record, limits.len() as u64);
+    for limit in limits {
         put_varint(record, limit.max_deliveries);
         put_varint(record, limit.window_ms);
     }

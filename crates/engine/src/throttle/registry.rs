@@ -14,6 +14,7 @@ use super::availability::Availability;
 use super::buckets::{BucketKey, Buckets};
 use super::declarations::Variants;
 use super::entry::{Ownership, Throttle};
+use super::groups::frozen::FrozenDeclarations;
 use super::groups::lines::Lines;
 use super::groups::term::TERM_MS_MIN;
 use super::groups::tokens::Tokens;
@@ -46,6 +47,9 @@ pub(crate) struct Throttles {
     pub(crate) redeclared: BTreeSet<u32>,
     /// In the meta group: the data groups may have an outdated view of each other's declarations.
     pub(crate) must_announce: bool,
+    /// In the meta group: the log has the declarations of the data groups.
+    pub(crate) logs_remote: bool,
+    pub(super) frozen: FrozenDeclarations,
     /// Only in the meta group.
     pub(crate) lines: Lines,
     /// Only in a data group.
@@ -67,6 +71,8 @@ impl Throttles {
             term_ms_max: TERM_MS_MIN,
             redeclared: BTreeSet::new(),
             must_announce: false,
+            logs_remote: false,
+            frozen: BTreeMap::new(),
             lines: Lines::default(),
             tokens: None,
         }
@@ -174,6 +180,18 @@ impl Throttles {
     ) -> Option<u32> {
         let is_own = |it: &Throttle| it.agrees_with(spec) && it.queues.contains_key(&queue);
         let (at, _) = self.namesakes(&spec.name).find(|it| is_own(it.1))?;
+        self.withdraw_from(at, spec, queue, by, now);
+        Some(at)
+    }
+
+    pub(super) fn withdraw_from(
+        &mut self,
+        at: u32,
+        spec: &ThrottleSpec,
+        queue: QueueIndex,
+        by: Declarer,
+        now: Millis,
+    ) {
         if let Some(it) = self.at_mut(at) {
             it.subscribers -= 1;
             if let Some(count) = it.queues.get_mut(&queue) {
@@ -185,7 +203,6 @@ impl Throttles {
             it.rules.withdraw(spec, by.replaceable(spec), now);
         }
         self.on_withdrawn(at);
-        Some(at)
     }
 
     pub(super) fn on_withdrawn(&mut self, at: u32) {

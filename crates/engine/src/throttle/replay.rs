@@ -3,11 +3,15 @@
 use std::collections::BTreeSet;
 
 use ahash::RandomState;
-use tanda_model::{GroupId, KeyPart, Lsn, Millis, ReplayError, ThrottleLimit};
+use tanda_model::{
+    GroupId, KeyPart, Lsn, Millis, MissingThrottleKey, ReplayError, ThrottleLimit, ThrottleSpec,
+    ThrottleUnit,
+};
 
 use super::buckets::BucketKey;
 use super::entry::Ownership;
 use super::groups::history_transfer::HistoryTransfer;
+use super::groups::remote::RemoteDeclaration;
 use super::groups::term::{TERM_MS_MAX, TERM_MS_MIN};
 use super::history::History;
 use super::permits::Released;
@@ -97,8 +101,37 @@ impl ThrottleReplay {
                 }
                 Ok(())
             }
+            7 => self.apply_remote(header, reader),
             n => Err(reader.problem(&format!("throttle record {n} is unknown"))),
         }
+    }
+
+    fn apply_remote(&mut self, header: Header, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
+        let group = GroupId(reader.u8()?);
+        let name = reader.short()?;
+        let key = decode_key(reader)?;
+        let at = self.throttles.find_or_add(name, &key);
+        self.throttles.logs_remote = true;
+        let missing = match reader.u8()? {
+            0 => {
+                self.throttles.set_remote(at, group, None, header.time);
+                return Ok(());
+            }
+            1 => MissingThrottleKey::SharedBucket,
+            2 => MissingThrottleKey::Unthrottled,
+            n => return Err(reader.problem(&format!("declaration kind {n} is unknown"))),
+        };
+        let spec = ThrottleSpec {
+            name: name.to_owned(),
+            counts: ThrottleUnit::split(&key).1.unwrap_or_default(),
+            key,
+            missing,
+            limits: read_limits(reader)?,
+        };
+        let replaceable = read_limits(reader)?;
+        let declaration = Some(RemoteDeclaration { spec, replaceable });
+        (self.throttles).set_remote(at, group, declaration, header.time);
+        Ok(())
     }
 
     fn apply_state(

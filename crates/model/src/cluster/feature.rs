@@ -55,6 +55,8 @@ features! {
     LaneSelections since 7,
     /// The request `ShowThrottleVariant`.
     ThrottleVariants since 7,
+    /// The meta group logs the throttles that the data groups declare.
+    LoggedDeclarations since 7,
 }
 
 impl Feature {

@@ -19,8 +19,6 @@ pub(super) struct Buckets {
     /// The lowest declared limit of each bucket.
     limits: BTreeMap<Bucket, ThrottleLimit>,
     overridden: BTreeSet<Bucket>,
-    /// Until then, a group may not know the limits that only other groups declare.
-    pub(super) unknown_until: Option<Millis>,
 }
 
 impl Buckets {
@@ -48,7 +46,6 @@ impl Buckets {
                 .collect(),
             limits,
             overridden: BTreeSet::new(),
-            unknown_until: None,
         }
     }
 
@@ -94,13 +91,9 @@ impl Buckets {
     }
 
     pub(super) fn on_delivery(&mut self, at: Millis, stream: StreamSpec, cost: u64) -> Check {
-        for throttle in self.throttles(stream.queue).to_vec() {
-            let bucket = stream.bucket(&throttle);
-            let own = self.own_limit(bucket, &throttle);
-            let own = own.filter(|_| Some(at) <= self.unknown_until);
+        for bucket in Vec::from_iter(self.of(stream)) {
             if let Some(meter) = self.meters.get_mut(&bucket) {
-                let amount = if bucket.counts_cost { cost } else { 1 };
-                meter.on_delivery_under(own.unwrap_or(meter.limit), at, amount)?;
+                meter.on_delivery(at, if bucket.counts_cost { cost } else { 1 })?;
             }
         }
         Ok(())

@@ -46,18 +46,8 @@ impl Meter {
 
     /// A job above its tenant's own limit is charged that limit, so it needs an empty window.
     pub(crate) fn on_delivery(&mut self, at: Millis, cost: u64) -> Check {
-        self.on_delivery_under(self.limit, at, cost)
-    }
-
-    /// Checks one delivery against `limit` instead of the bucket's.
-    pub(super) fn on_delivery_under(
-        &mut self,
-        limit: ThrottleLimit,
-        at: Millis,
-        cost: u64,
-    ) -> Check {
         self.replaced.retain(|it| at <= it.1);
-        let limits = || self.replaced.iter().map(|it| it.0).chain([limit]);
+        let limits = || self.replaced.iter().map(|it| it.0).chain([self.limit]);
         // A group may have got the job's tokens before another group has used a raised limit.
         let caps = limits().filter(|_| !self.is_shared);
         let amount = caps.map(|it| it.max_deliveries).fold(cost, u64::min);
@@ -65,8 +55,11 @@ impl Meter {
             self.used(at, it.window_ms).saturating_add(amount) <= it.max_deliveries
         };
         ensure(cost == 0 || limits().any(fits), NAME, || {
-            let used = self.used(at, limit.window_ms);
-            format!("{cost} is delivered at {at:?}, when {used} of {limit:?} is used")
+            let used = self.used(at, self.limit.window_ms);
+            format!(
+                "{cost} is delivered at {at:?}, when {used} of {:?} is used",
+                self.limit
+            )
         })?;
         let charge = Charge {
             at,

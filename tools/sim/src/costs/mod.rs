@@ -42,7 +42,7 @@ fn run_phases(
     scenario: &Scenario,
     random: Random,
     options: &Options,
-    run_phase: fn(&mut Workload<'_>) -> Check,
+    run_phase: impl Fn(&mut Workload<'_>) -> Check,
 ) -> Result<(), Box<Failure>> {
     let outcome = run_steps(seed, options, |phase, trace| {
         let broker = Broker::start(seed, scenario.layout, options.canary)?;

@@ -3,7 +3,7 @@
 use tanda_model::admin::admin_call::PurgeQueue;
 use tanda_model::manage::controls::{ControlChange, SetControl};
 use tanda_model::settings::{Changes, Setting};
-use tanda_model::{GetSpec, LeaseMode, QueueRequest, VhostId};
+use tanda_model::{GetSpec, GroupId, LeaseMode, QueueRequest, VhostId};
 use tanda_wal::mem_disk::MemDisk;
 
 use super::scenario::Scenario;
@@ -150,10 +150,25 @@ impl Operator<'_, '_> {
         Ok(())
     }
 
-    /// Cuts the power of a node. A cluster has time to elect other leaders.
+    /// Makes the queue's group and the meta group lose their leaders at the same time.
+    pub(super) fn restart_with_meta_leader(&mut self, queue: &str) -> Check {
+        let broker = &self.client.broker;
+        let node = (0..broker.nodes()).find(|it| broker.leads(*it, GroupId::META));
+        let node = node.ok_or_else(|| stuck("the meta group has no leader"))?;
+        if let Some(to) = broker.node_id(node) {
+            self.client.move_queue(queue, to)?;
+        }
+        self.restart(node)
+    }
+
     pub(super) fn restart_node(&mut self) -> Check {
+        let node = self.random.index(self.client.broker.nodes());
+        self.restart(node)
+    }
+
+    /// Cuts the power of a node. A cluster has time to elect other leaders.
+    fn restart(&mut self, node: usize) -> Check {
         let nodes = self.client.broker.nodes();
-        let node = self.random.index(nodes);
         self.client.note(|| format!("node {node} loses its power"));
         self.client.broker.crash(node, MemDisk::crash);
         self.client

@@ -58,23 +58,6 @@ pub fn a_job_above_only_another_queues_limit_must_wait() {
     assert_eq!(Vec::from_iter(stream.backlog()), [1, 2, 3, 4]);
 }
 
-pub fn only_another_queues_limit_may_lapse_while_groups_declare_again() {
-    let mut scenario = two_queues(ThrottleKey::None, Costs::Mixed);
-    let limit = scenario.scale.max_deliveries;
-    scenario.queues[0].throttles[0].limit.max_deliveries = limit - 1;
-    for (stream, at, cost, is_allowed) in [
-        (1, 5, limit, true),
-        (1, 6, limit, false),
-        (1, 5, limit + 1, false),
-        (0, 5, limit, false),
-    ] {
-        let mut buckets = Buckets::new(&scenario);
-        buckets.unknown_until = Some(Millis(5));
-        let result = buckets.on_delivery(Millis(at), scenario.streams[stream], cost);
-        assert_eq!(result.is_ok(), is_allowed, "{stream}, {at}, {cost}");
-    }
-}
-
 pub fn a_job_above_the_limit_is_delivered_only_from_its_tenants_own_bucket() {
     let reported = Err("no window exceeds its bucket's limit");
     for (key, excess, expected) in [

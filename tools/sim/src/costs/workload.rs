@@ -83,10 +83,10 @@ impl<'a> Workload<'a> {
         match self.random.below(6) {
             0 | 1 => self.set_limit(target)?,
             2 => {
-                self.interrupt_groups(|it| it.restart_node())?;
+                self.operator().restart_node()?;
                 self.list_jobs()?;
             }
-            3 => self.interrupt_groups(|it| it.move_queue(target.queue))?,
+            3 => self.operator().move_queue(target.queue)?,
             _ => {}
         }
         let hold = self.random.pick(&Hold::ALL);
@@ -107,15 +107,6 @@ impl<'a> Workload<'a> {
 
     pub(super) fn run_undisturbed_phase(&mut self) -> Check {
         self.finish_phase(&|_| true, None)
-    }
-
-    /// Runs an action after which groups must tell the meta group their declarations again.
-    fn interrupt_groups(&mut self, action: impl FnOnce(&mut Operator<'_, 'a>) -> Check) -> Check {
-        self.receive()?;
-        action(&mut self.operator())?;
-        let until = self.settled_at();
-        self.buckets.unknown_until = self.scenario.has_grants().then_some(until);
-        Ok(())
     }
 
     /// When all groups follow a limit that has just changed.
@@ -288,7 +279,7 @@ impl<'a> Workload<'a> {
 
     /// Forgets the purged jobs, and those that a crash has kept from an auto-ack consumer. A job
     /// that went to a consumer on a crashed node rejoins the backlog when its lease has ended.
-    fn list_jobs(&mut self) -> Check {
+    pub(super) fn list_jobs(&mut self) -> Check {
         let mut states = BTreeMap::new();
         for queue in self.scenario.queue_names() {
             let listed = Listing::peek(queue, &mut |it| self.client.ask(it))?;
@@ -302,7 +293,7 @@ impl<'a> Workload<'a> {
         Ok(())
     }
 
-    const fn operator(&mut self) -> Operator<'_, 'a> {
+    pub(super) const fn operator(&mut self) -> Operator<'_, 'a> {
         Operator {
             scenario: self.scenario,
             client: &mut self.client,

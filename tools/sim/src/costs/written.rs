@@ -1,5 +1,5 @@
-//! Written scenarios in which a tenant is easily starved. They run the cost test's checks
-//! without an operator, and must pass with any costs and timing that a seed draws.
+//! Written scenarios in which a tenant is easily starved, or a limit exceeded. They run the cost
+//! test's checks, and must pass with any costs and timing that a seed draws.
 
 #![expect(
     clippy::missing_errors_doc,
@@ -8,6 +8,7 @@
 
 use tanda_model::ThrottleLimit;
 
+use super::operator::Operator;
 use super::run_phases;
 use super::scenario::{Fairness, QueueSpec, Scenario};
 use super::stream::Costs::{self, Cheap, Costly, Mixed};
@@ -15,6 +16,7 @@ use super::stream::StreamSpec;
 use super::throttle::Throttle;
 use super::throttle::ThrottleKey::{self, FairnessKey, Header};
 use super::workers::Pool;
+use crate::failure::Check;
 use crate::faultless::Layout;
 use crate::random::Random;
 use crate::{Failure, Options};
@@ -152,6 +154,40 @@ pub fn a_job_whose_first_reservation_has_lapsed_keeps_its_second() -> Outcome {
         queue.throttles.truncate(1);
     }
     check(&it)
+}
+
+/// The jobs of `b` exceed only the limit of `a`, so a gap in its declaration delivers one at once.
+pub fn a_queues_limit_applies_to_the_others_while_it_moves() -> Outcome {
+    with_lower_limit(|it| it.move_queue("a"))
+}
+
+/// The group of `b` may reach a new meta leader before that of `a`.
+pub fn a_queues_limit_applies_to_the_others_under_a_new_meta_leader() -> Outcome {
+    with_lower_limit(|it| it.restart_with_meta_leader("a"))
+}
+
+fn with_lower_limit(action: fn(&mut Operator<'_, '_>) -> Check) -> Outcome {
+    let jobs = [("a t0 x", Cheap), ("b t1 x", Costly), ("c t2 x", Mixed)];
+    [GROUPS, CLUSTER].into_iter().try_for_each(|layout| {
+        let mut it = scenario(layout, Fairness::Deliveries, &[cost(COMMON, 1_000)], &jobs);
+        it.phases = 6;
+        for throttle in it
+            .queues
+            .iter_mut()
+            .take(1)
+            .flat_map(|it| &mut it.throttles)
+        {
+            throttle.limit.max_deliveries /= 4;
+        }
+        (0..SEEDS).try_for_each(|seed| {
+            let random = Random::stream(seed, "costs");
+            run_phases(seed, &it, random, &Options::default(), |it| {
+                action(&mut it.operator())?;
+                it.list_jobs()?;
+                it.run_undisturbed_phase()
+            })
+        })
+    })
 }
 
 fn run(

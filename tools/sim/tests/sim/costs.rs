@@ -31,6 +31,8 @@ scenarios! {
     a_tenant_is_served_in_a_queue_with_busy_workers,
     a_second_throttle_of_one_queue_stops_no_other_queue,
     a_job_whose_first_reservation_has_lapsed_keeps_its_second,
+    a_queues_limit_applies_to_the_others_while_it_moves,
+    a_queues_limit_applies_to_the_others_under_a_new_meta_leader,
 }
 
 #[test]

@@ -37,7 +37,6 @@ tests! {
     checks::only_another_settlement_of_its_millisecond_excuses_a_late_one,
     costs::a_job_is_dead_lettered_only_above_a_shared_limit,
     costs::a_job_above_only_another_queues_limit_must_wait,
-    costs::only_another_queues_limit_may_lapse_while_groups_declare_again,
     costs::a_job_above_the_limit_is_delivered_only_from_its_tenants_own_bucket,
     costs::a_bucket_may_stay_unused_only_if_its_jobs_exceed_a_shared_limit,
     linearizable::a_write_with_an_unknown_outcome_takes_effect_at_most_once,

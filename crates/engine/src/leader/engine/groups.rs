@@ -273,6 +273,11 @@ impl Engine {
             .store(cx, &mut self.core.change(), chunk);
         if let (Some(graces), ReturnKind::Done) = (&chunk.graces, &result) {
             graces!(self).resume_graces(graces.clone(), cx.now);
+            let source = self.core.index_of(chunk.queue);
+            let both = source.map(|it| self.core.lookup().with_dead_letters(it));
+            for index in both.into_iter().flatten() {
+                reconfigurer!(self).match_queue(cx, index);
+            }
         }
         result
     }
@@ -361,6 +366,7 @@ impl Engine {
         for (id, result) in answers {
             mover!(self).on_exported(cx, id, Some(result));
         }
+        throttle_calls!(self).withdraw_thawed(cx.now);
         if self.core.is_data_group() {
             throttle_calls!(self).run_tokens(cx);
             orders!(self).answer_applied(cx);

@@ -66,7 +66,7 @@ handlers! {
         core.store, core.consumers; sample_digests
     );
     mover = crate::leader::groups::moves::coordinator::Mover(
-        core; calls, directory, moves, sharing, grantor
+        core.store, core.throttles; calls, directory, moves, sharing
     );
     orders = crate::leader::groups::catalog_sync::orders::Orders(
         core.store, core.throttles; policies, sharing, calls
@@ -91,7 +91,7 @@ handlers! {
     script_runner = crate::leader::script::runner::ScriptRunner(core; inbound, scripts, replies);
     settlements = crate::leader::settle::Settlements(core; replies, settle_scratch);
     sharer = crate::leader::groups::catalog_sync::sharing::Sharer(
-        core; calls, directory, sharing, grantor
+        core.store, core.throttles; calls, directory, sharing
     );
     timers = crate::leader::timers::Timers(core; replies, settle_scratch, is_preparing);
     transaction = crate::leader::transaction::Transaction(

@@ -1,7 +1,7 @@
 //! Sends and answers the calls with which groups share throttles.
 
 use tanda_model::cluster::call::{CallKind, Order};
-use tanda_model::{GroupId, Millis};
+use tanda_model::{Feature, GroupId, Millis};
 
 use super::calls::{CallPurpose, Calls};
 use crate::leader::context::Cx;
@@ -39,8 +39,22 @@ impl ThrottleCalls<'_> {
         }
     }
 
+    pub(crate) fn withdraw_thawed(&mut self, now: Millis) {
+        let store = &*self.store;
+        let is_frozen = |id| {
+            store
+                .index_of(id)
+                .is_some_and(|it| store.placement(it).is_frozen())
+        };
+        self.throttles.withdraw_thawed(is_frozen, now);
+    }
+
     /// Ends a pass of the meta group.
     pub(crate) fn run_grantor(&mut self, cx: &mut Cx<'_>) {
+        if !self.throttles.logs_remote && self.store.config().supports(Feature::LoggedDeclarations)
+        {
+            (self.throttles).begin_logging_remote(&mut cx.writer(self.store.record_mut()));
+        }
         self.granting(cx).run_grantor();
         for it in Delegator(self.granting(cx)).due_recalls() {
             let order = Order::RecallThrottle(it.id, it.from);

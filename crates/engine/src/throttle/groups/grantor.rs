@@ -6,15 +6,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::cluster::throttle::{Ask, Grant, GrantRequest, TenantCost};
-use tanda_model::{GroupId, KeyPart, Lsn, Millis, ThrottleLimit, ThrottleSpec};
+use tanda_model::{GroupId, Lsn, Millis};
 
 use super::grant_turn::GroupTurn;
 use super::handover::Recalls;
+use super::remote::RemoteDeclaration;
 use super::term::{TERM_MS_MAX, TERM_MS_MIN};
 use crate::record::RecordWriter;
 use crate::throttle::buckets::BucketKey;
 use crate::throttle::budget::BucketBudget;
-use crate::throttle::declarations::RemoteDeclarations;
 use crate::throttle::permits::BucketAmount;
 use crate::throttle::registry::Throttles;
 
@@ -24,12 +24,10 @@ const SWEEP_MS: u64 = 2_100;
 /// The pause of a group whose bucket depends on tokens that others have not reported.
 pub(super) const RETRY_MS: u64 = 10;
 
-/// A data group's throttle, and those of its limits that an override replaces.
-type Declaration = (ThrottleSpec, Vec<ThrottleLimit>);
-
 #[derive(Debug, Default)]
 pub(crate) struct Grantor {
-    declared: BTreeMap<GroupId, Vec<Declaration>>,
+    /// The groups that have sent their declarations to this leader.
+    declared: BTreeSet<GroupId>,
     /// By id.
     open: BTreeMap<u64, OpenGrant>,
     /// The end and the id of each.
@@ -59,15 +57,6 @@ impl Grantor {
             .into_iter()
             .flatten()
             .min()
-    }
-
-    /// The names and signatures that other data groups declare.
-    pub(crate) fn throttles_outside(&self, group: GroupId) -> Vec<(String, Vec<KeyPart>)> {
-        let others = self.declared.iter().filter(|(other, _)| **other != group);
-        let specs = others.flat_map(|(_, specs)| specs);
-        specs
-            .map(|(it, _)| (it.name.clone(), it.signature()))
-            .collect()
     }
 
     /// Reopens the grants that the previous leader had not ended.
@@ -128,11 +117,9 @@ impl Granting<'_> {
             .chain(core::iter::repeat_with(Vec::new));
         let request = &mut request.tokens;
         if let Some(declared) = request.declared.take() {
-            self.redeclare(
-                self.log.now,
-                request.group,
-                declared.into_iter().zip(replaceable).collect(),
-            );
+            let all = declared.into_iter().zip(replaceable);
+            let all = all.map(|(spec, replaceable)| RemoteDeclaration { spec, replaceable });
+            self.redeclare(request.group, all);
         }
         self.grantor.returned.clear();
         for (id, used) in request.reports.drain(..) {
@@ -144,9 +131,9 @@ impl Granting<'_> {
         // A late request of the group's former leader may have replaced its declarations.
         let is_known = |ask| {
             let throttle = self.declared(ask).and_then(|at| self.throttles.at(at));
-            throttle.is_some_and(|it| it.remote.contains(&request.group))
+            throttle.is_some_and(|it| it.remote.contains_key(&request.group))
         };
-        !self.grantor.declared.contains_key(&request.group) || !request.asks.iter().all(is_known)
+        !self.grantor.declared.contains(&request.group) || !request.asks.iter().all(is_known)
     }
 
     /// `costs` has one entry for each ask that names a job.
@@ -160,21 +147,22 @@ impl Granting<'_> {
         grants.collect()
     }
 
-    fn redeclare(&mut self, now: Millis, group: GroupId, declared: Vec<Declaration>) {
-        for (spec, replaceable) in &declared {
-            RemoteDeclarations(self.throttles).declare(group, spec, replaceable, now);
+    fn redeclare(&mut self, group: GroupId, all: impl Iterator<Item = RemoteDeclaration>) {
+        self.grantor.declared.insert(group);
+        let throttles = &mut *self.throttles;
+        let old = throttles
+            .iter()
+            .filter(|it| it.1.remote.contains_key(&group));
+        let mut changes = BTreeMap::from_iter(old.map(|(at, _)| (at, None)));
+        for it in all {
+            changes.insert(throttles.find_or_add(&it.spec.name, &it.spec.key), Some(it));
         }
-        let names = |all: &[Declaration]| -> Vec<_> {
-            all.iter()
-                .map(|(it, _)| (it.name.clone(), it.signature()))
-                .collect()
-        };
-        let new = names(&declared);
-        let old = self.grantor.declared.insert(group, declared);
-        for (spec, replaceable) in old.iter().flatten() {
-            RemoteDeclarations(self.throttles).withdraw(group, spec, replaceable, now);
+        for (at, new) in changes {
+            if throttles.at(at).and_then(|it| it.remote.get(&group)) != new.as_ref() {
+                throttles.write_remote(&mut self.log, at, group, new.as_ref());
+                throttles.set_remote(at, group, new, self.log.now);
+            }
         }
-        self.throttles.must_announce |= names(&old.unwrap_or_default()) != new;
     }
 
     /// Answers the ask at this index; `None` if the throttle is unknown or has an owner.

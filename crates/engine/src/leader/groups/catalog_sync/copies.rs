@@ -9,13 +9,13 @@ use tanda_model::{GroupId, ParameterKey, VhostId};
 use super::sharing::Sharing;
 use crate::leader::store::QueueStore;
 use crate::leader::store::shared_changes::SharedKey;
-use crate::throttle::groups::grantor::Grantor;
+use crate::throttle::registry::Throttles;
 
 /// The catalog as one data group needs it.
 pub(super) struct CatalogCopy<'a> {
     pub(super) store: &'a QueueStore,
     pub(super) sharing: &'a Sharing,
-    pub(super) grantor: &'a Grantor,
+    pub(super) throttles: &'a Throttles,
     pub(super) group: GroupId,
 }
 
@@ -53,7 +53,7 @@ impl CatalogCopy<'_> {
                 .collect(),
             retired: Vec::new(),
             limits: self.byte_limits(),
-            throttles: self.grantor.throttles_outside(self.group),
+            throttles: self.throttles.declared_outside(self.group),
         }
     }
 
@@ -72,7 +72,7 @@ impl CatalogCopy<'_> {
                 SharedKey::Parameter(_) => {}
                 SharedKey::Config(key) => changes.config.push(state.runtime_config.change_of(key)),
                 SharedKey::Throttles => {
-                    changes.throttles = Some(self.grantor.throttles_outside(self.group));
+                    changes.throttles = Some(self.throttles.declared_outside(self.group));
                 }
             }
         }

@@ -19,7 +19,7 @@ use crate::leader::groups::placement::directory::Directory;
 use crate::leader::groups::placement::locate::Locator;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
-use crate::throttle::groups::grantor::Grantor;
+use crate::throttle::registry::Throttles;
 
 const RETRY_MS: u64 = 100;
 /// The interval of comparisons, and of surveys while no quota limits stored bytes.
@@ -122,10 +122,10 @@ pub(crate) fn is_shared_change(reply: &AdminReply) -> bool {
 #[derive(derive_more::Constructor)]
 pub(crate) struct Sharer<'a> {
     store: &'a mut QueueStore,
+    throttles: &'a Throttles,
     calls: &'a mut Calls,
     directory: &'a mut Directory,
     sharing: &'a mut Sharing,
-    grantor: &'a Grantor,
 }
 
 impl Sharer<'_> {
@@ -163,7 +163,7 @@ impl Sharer<'_> {
         CatalogCopy {
             store: self.store,
             sharing: self.sharing,
-            grantor: self.grantor,
+            throttles: self.throttles,
             group,
         }
     }

@@ -20,7 +20,7 @@ use crate::leader::groups::catalog_sync::sharing::{Sharer, Sharing};
 use crate::leader::groups::placement::directory::{Directory, Placements, has_home};
 use crate::leader::store::{QueueStore, messages::Messages};
 use crate::record::catalog::CatalogRecord;
-use crate::throttle::groups::grantor::Grantor;
+use crate::throttle::registry::Throttles;
 
 /// How long a `GroupRequest::Hold` lasts.
 const HOLD_MS: u64 = 60_000;
@@ -45,11 +45,11 @@ const PINNED_MS: u64 = 60_000;
 #[derive(derive_more::Constructor)]
 pub(crate) struct Mover<'a> {
     store: &'a mut QueueStore,
+    throttles: &'a Throttles,
     calls: &'a mut Calls,
     directory: &'a mut Directory,
     moves: &'a mut Moves,
     sharing: &'a mut Sharing,
-    grantor: &'a Grantor,
 }
 
 impl Mover<'_> {
@@ -435,10 +435,10 @@ impl Mover<'_> {
     fn sharer(&mut self) -> Sharer<'_> {
         Sharer::new(
             self.store,
+            self.throttles,
             self.calls,
             self.directory,
             self.sharing,
-            self.grantor,
         )
     }
 }

@@ -46,6 +46,7 @@ impl Freezer<'_> {
         ClientLog::new(&mut self.core.store, &self.core.consumers).write_clients(cx);
         Placements::new(&mut self.core.store, self.directory).set_placement(cx, index, home);
         for index in self.core.store.lookup().with_dead_letters(index) {
+            Reconfigurer::new(self.core, self.policies).match_queue(cx, index);
             self.core.subscriptions().release_consumers(cx, index);
             Reconfigurer::new(self.core, self.policies).withdraw_policy_throttles(cx.now, index);
             ScriptRuns::new(&mut self.core.store, self.scripts).abandon_scripts(
