@@ -28,12 +28,14 @@ use crate::harness::{CONN, Harness, Msg, batch, build, delivered_ids, settle_bat
 const TARGET: usize = 2;
 /// The tokens from this one on are those of the meta group's calls.
 const CALL_TOKENS: u32 = 1 << 20;
+const GRANT_TOKEN: u32 = CALL_TOKENS - 1;
 
 struct World {
     groups: [Harness; 3],
     source: usize,
     calls: VecDeque<(usize, u32, Call)>,
     returns: VecDeque<(u32, GroupRequest)>,
+    grant: Option<Return>,
     /// The chunks that the target has received.
     chunks: Vec<CopyChunk>,
     answers: Vec<Result<(), ClusterChangeError>>,
@@ -57,6 +59,7 @@ impl World {
             source: usize::from(seed % 3 != 2),
             calls: VecDeque::new(),
             returns: VecDeque::new(),
+            grant: None,
             chunks: Vec::new(),
             answers: Vec::new(),
             stamps: Vec::new(),
@@ -114,6 +117,10 @@ impl World {
                     GroupReply::Call(to, call) if group == 0 => {
                         self.calls.push_back((to.0.into(), token, call))
                     }
+                    GroupReply::Call(_, call @ Call(CallKind::TenantGrants(..))) => {
+                        self.ask_for_tokens(group, token, call)
+                    }
+                    GroupReply::Return(it) if token == GRANT_TOKEN => self.grant = Some(it),
                     GroupReply::Return(it) => self
                         .returns
                         .push_back((token - CALL_TOKENS, GroupRequest::Return(Some(it)))),
@@ -127,6 +134,16 @@ impl World {
 
     fn ask(&mut self, group: usize, request: impl Into<AdminRequest>) {
         let (reply, request) = (build::reply_to(CONN, 0), request.into());
+        self.handle(group, Request::Admin { reply, request });
+    }
+
+    /// A request for tokens takes no step.
+    fn ask_for_tokens(&mut self, group: usize, ticket: u32, call: Call) {
+        let reply = build::reply_to(CONN, GRANT_TOKEN);
+        let request = GroupRequest::Call(call).into();
+        self.handle(0, Request::Admin { reply, request });
+        let reply = build::reply_to(CALLS, ticket);
+        let request = GroupRequest::Return(self.grant.take()).into();
         self.handle(group, Request::Admin { reply, request });
     }
 

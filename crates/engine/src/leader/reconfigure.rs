@@ -218,7 +218,7 @@ impl Reconfigurer<'_> {
         let overlay = matched.map(|it| Overlay::new(queue.definition(), it, &config.defaults));
         let settings = overlay
             .as_ref()
-            .map_or_else(|| queue.settings(), |it| &it.settings);
+            .map_or_else(|| queue.own_settings(), |it| &it.settings);
         let own = settings.throttles.as_deref().map_or(&[][..], Vec::as_slice);
         let own = queue_keys::resolve(store, throttles, index, own, &[]);
         let logged = queue.clients().throttles;

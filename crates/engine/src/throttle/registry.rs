@@ -202,10 +202,10 @@ impl Throttles {
             }
             it.rules.withdraw(spec, by.replaceable(spec), now);
         }
-        self.on_withdrawn(at);
+        self.on_limits_changed(at);
     }
 
-    pub(super) fn on_withdrawn(&mut self, at: u32) {
+    pub(super) fn on_limits_changed(&mut self, at: u32) {
         // A data group may hold jobs back for one of the withdrawn limits.
         self.must_announce |= self.at(at).is_some_and(Throttle::has_tenants_with_costs);
         self.on_subscribers_changed(at);

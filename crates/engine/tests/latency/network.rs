@@ -106,7 +106,7 @@ impl Network {
         self.groups[0].now
     }
 
-    fn announce(&mut self) {
+    pub(super) fn announce(&mut self) {
         self.set_hints(true);
     }
 

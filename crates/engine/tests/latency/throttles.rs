@@ -5,8 +5,8 @@ use rand_xoshiro::rand_core::SeedableRng;
 use tanda_model::cluster::call::CallKind;
 use tanda_model::cluster::throttle::{GrantRequest, TokenRequest};
 use tanda_model::{
-    Call, EngineConfig, GroupId, GroupRequest, LeaseMode, Millis, QueueRequest, Request, SubId,
-    SubRequest, ThrottleSpec,
+    AdminReply, Call, EngineConfig, GroupId, GroupRequest, LeaseMode, Millis, NodeId, QueueRequest,
+    Request, SubId, SubRequest, ThrottleSpec, VhostId,
 };
 
 use super::network::{Delivery, Network};
@@ -362,6 +362,35 @@ fn a_queue_of_the_meta_group_keeps_its_turn_for_a_whole_window() {
             Vec::from_iter(net.deliveries.iter().map(|it| it.group)),
             [1, 0],
             "{window_ms}"
+        );
+    }
+}
+
+/// The third group could use a gap between the source's withdrawal and the target's declaration.
+#[test]
+fn a_move_waits_until_the_meta_group_has_the_targets_declarations() {
+    for offset_ms in (0..200).step_by(20) {
+        let mut net = network();
+        net.create_in_meta_group("low");
+        net.announce();
+        let low = vec![per("api", 1, 60_000)];
+        let spec = build::subscribe_spec("low", None, LeaseMode::Timed, low);
+        net.handle(0, Request::Sub(SUB, SubRequest::Subscribe(spec)));
+        subscribe(&mut net, 3, &per("api", 1_000, 60_000));
+        publish(&mut net, 3, 10);
+        net.advance(2_000);
+        net.unreachable = Some(0);
+        net.advance(1_000 + offset_ms);
+        let (vhost, name, to) = (VhostId::DEFAULT, "low".to_owned(), NodeId(2));
+        let token = net.begin(0, GroupRequest::Move { vhost, name, to });
+        net.advance(1_000);
+        net.unreachable = None;
+        assert_eq!(net.reply(token), AdminReply::ClusterChanged(Ok(())));
+        net.advance(1_000);
+        assert_eq!(
+            (net.home("low"), net.deliveries.len()),
+            (2, 1),
+            "{offset_ms}"
         );
     }
 }

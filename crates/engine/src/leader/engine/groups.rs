@@ -222,7 +222,7 @@ impl Engine {
             Order::ReadCopy(request) => {
                 self.export(cx, request, QueuePlacement::Frozen, Some(to))?
             }
-            Order::StoreCopy(chunk) => self.import(cx, &chunk),
+            Order::StoreCopy(chunk) => self.import(cx, to, &chunk)?,
             Order::EndCopy(id) => {
                 copy_source!(self).end(id);
                 ReturnKind::Done
@@ -262,9 +262,10 @@ impl Engine {
         ReturnKind::Done
     }
 
-    fn import(&mut self, cx: &mut Cx<'_>, chunk: &CopyChunk) -> ReturnKind {
+    /// `None` if the answer follows later.
+    fn import(&mut self, cx: &mut Cx<'_>, to: ReplyTo, chunk: &CopyChunk) -> Option<ReturnKind> {
         let Some(replaced) = Importer::new(&mut self.core.change()).admit(cx, chunk) else {
-            return ReturnKind::Busy;
+            return Some(ReturnKind::Busy);
         };
         self.delete_queues(cx, replaced);
         let result = self
@@ -278,8 +279,13 @@ impl Engine {
             for index in both.into_iter().flatten() {
                 reconfigurer!(self).match_queue(cx, index);
             }
+            // After the answer, the source withdraws the queue's throttles.
+            let tokens = &mut self.core.change().throttles.tokens;
+            if tokens.as_mut().is_some_and(|it| it.hold_until_declared(to)) {
+                return None;
+            }
         }
-        result
+        Some(result)
     }
 
     /// Accepts a request for a chunk, or returns its refusal. If the request freezes the queue, it

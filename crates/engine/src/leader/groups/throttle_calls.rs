@@ -1,7 +1,7 @@
 //! Sends and answers the calls with which groups share throttles.
 
-use tanda_model::cluster::call::{CallKind, Order};
-use tanda_model::{Feature, GroupId, Millis};
+use tanda_model::cluster::call::{CallKind, Order, Return, ReturnKind};
+use tanda_model::{Feature, GroupId, GroupReply, Millis};
 
 use super::calls::{CallPurpose, Calls};
 use crate::leader::context::Cx;
@@ -73,6 +73,9 @@ impl ThrottleCalls<'_> {
     /// Ends a pass of a data group.
     pub(crate) fn run_tokens(&mut self, cx: &mut Cx<'_>) {
         self.granting(cx).expire_grants();
+        for order in (self.throttles.tokens.iter_mut()).flat_map(|it| it.take_declared()) {
+            cx.answer(order, GroupReply::Return(Return(ReturnKind::Done)).into());
+        }
         if let Some(request) =
             (self.throttles).take_token_request(cx.now, self.store.config().group)
         {

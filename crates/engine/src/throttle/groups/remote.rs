@@ -34,7 +34,7 @@ impl Throttles {
             .map(|it| self.overrides.history_limits(&it.name));
         let Some(it) = self.at_mut(at) else { return };
         let old = it.remote.remove(&group);
-        let is_announced = old.is_some() == new.is_some();
+        let has_other_groups = old.is_some() != new.is_some();
         if let Some(new) = new {
             if it.subscribers == 0 && !it.is_marked {
                 it.counts = new.spec.counts;
@@ -46,7 +46,7 @@ impl Throttles {
         if let Some(old) = old {
             it.rules.withdraw(&old.spec, &old.replaceable, now);
         }
-        self.must_announce |= !is_announced;
-        self.on_withdrawn(at);
+        self.must_announce |= has_other_groups;
+        self.on_limits_changed(at);
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::cluster::throttle::{Grant, GrantRequest, TokenRequest};
-use tanda_model::{GroupId, KeyPart, Millis, ThrottleLimit};
+use tanda_model::{GroupId, KeyPart, Millis, ReplyTo, ThrottleLimit};
 
 use super::lead::Lead;
 use super::request_parts::RequestParts;
@@ -41,6 +41,10 @@ pub(crate) struct Tokens {
     retry_at: Option<Millis>,
     /// The grantor may not know the present declarations.
     must_declare: bool,
+    /// The orders whose answers wait until it does.
+    held_orders: Vec<ReplyTo>,
+    /// How many of them precede the last request.
+    held_before_request: usize,
     /// By name, the signatures with which other groups declare throttles.
     pub(crate) foreign: BTreeMap<String, Vec<Vec<KeyPart>>>,
     /// The limits for which the grantor has refused a job, by throttle. Such jobs return to the
@@ -139,6 +143,21 @@ impl Tokens {
     pub(crate) fn forget_limits(&mut self) {
         self.foreign_limits.clear();
         self.has_stale_ask = true;
+    }
+
+    /// Returns false if the order can be answered at once.
+    pub(crate) fn hold_until_declared(&mut self, order: ReplyTo) -> bool {
+        self.held_orders.extend(self.must_declare.then_some(order));
+        self.must_declare
+    }
+
+    /// Takes the held orders whose declarations the grantor has confirmed.
+    pub(crate) fn take_declared(&mut self) -> impl Iterator<Item = ReplyTo> {
+        let count = match self.asked {
+            Some(_) => 0,
+            None => core::mem::take(&mut self.held_before_request),
+        };
+        self.held_orders.drain(..count)
     }
 
     /// Moves a bucket on to its next state, and returns whether it must be kept.
@@ -286,6 +305,7 @@ impl Throttles {
         it.term_ms = term_ms;
         it.recalled.clear();
         it.has_stale_ask = false;
+        it.held_before_request = it.held_orders.len();
         let asks = buckets.iter().zip(demands).map(|(&bucket, demand)| {
             let needed = Availability::new(self, bucket, now).next_needed();
             RequestParts(self).ask(bucket, demand.max(needed))
@@ -326,7 +346,10 @@ impl Throttles {
             it.delays.on_call(now, asked_at);
         }
         let (grants, is_unknown) = answer.unwrap_or((Vec::new(), true));
-        it.must_declare |= is_unknown;
+        if is_unknown {
+            it.must_declare = true;
+            it.held_before_request = 0;
+        }
         let grants = grants
             .into_iter()
             .chain(core::iter::repeat(Grant::Wait { ms: RETRY_MS }));

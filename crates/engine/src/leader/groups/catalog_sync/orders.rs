@@ -42,7 +42,7 @@ impl Orders<'_> {
         if known < Some(epoch) {
             let value = Some(Bytes::from(epoch.to_string()));
             self.store.commit(cx, ParameterRecord { key, value }.into());
-            // The new leader of the meta group does not know this group's throttles.
+            // The new leader of the meta group may not know this group's present throttles.
             self.throttles.redeclare();
             self.sharing.reports.on_new_meta_leader();
         }
