@@ -39,5 +39,12 @@ def clients(broker):
 
 
 @pytest.fixture
+def own(start_broker):
+    """Clients of a new broker, for the commands that change or copy every queue."""
+    with Clients(start_broker("--shards=2")) as connected:
+        yield connected
+
+
+@pytest.fixture
 def name():
     return unique()

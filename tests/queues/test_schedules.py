@@ -119,11 +119,9 @@ def test_the_command_line(clients: Clients, name: str) -> None:
     tanda("schedule", "show", name, "new-year", status=3)
 
 
-def test_only_replace_changes_the_tenant_or_job(
-    clients: Clients, name: str, tmp_path: Path
-) -> None:
-    broker, path, file = clients.broker, f"queues/{name}/schedules/a", tmp_path / "a.json"
-    clients.create(name, {"tenant-header": "customer"})
+def test_only_replace_changes_the_tenant_or_job(own: Clients, name: str, tmp_path: Path) -> None:
+    broker, path, file = own.broker, f"queues/{name}/schedules/a", tmp_path / "a.json"
+    own.create(name, {"tenant-header": "customer"})
     command = "schedule", "set", name, "a", "--cron=@yearly"
     broker.tanda(*command)
     broker.tanda(*command, "--header=customer=acme")

@@ -21,7 +21,9 @@ def load(clients: Clients, command: str, document: dict[str, Any], *flags: str) 
 
 @pytest.mark.parametrize("way", ["flag", "field", "update", "policy", "argument", "file"])
 @pytest.mark.parametrize("setting", ["tenant-header", "fairness-key"])
-def test_a_setting_names_the_header(clients: Clients, name: str, way: str, setting: str) -> None:
+def test_a_setting_names_the_header(
+    request: pytest.FixtureRequest, clients: Clients, name: str, way: str, setting: str
+) -> None:
     match way:
         case "flag":
             clients.broker.tanda("queue", "create", name, "--tenant-header", "account")
@@ -37,6 +39,7 @@ def test_a_setting_names_the_header(clients: Clients, name: str, way: str, setti
             for it in [setting, setting, "fairness-key", "tenant-header"]:
                 clients.amqp.queue_declare(name, durable=True, arguments={f"x-{it}": "account"})
         case _:
+            clients = request.getfixturevalue("own")
             document = {"queues": [{"name": name, "settings": {setting: "account"}}]}
             load(clients, "apply", document)
             load(clients, "apply", document, "--dry-run")

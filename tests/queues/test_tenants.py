@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -18,13 +18,6 @@ from clients import Clients, listed
 Start = Callable[..., Broker]
 ONE_AN_HOUR = {"max_deliveries": 1, "window_ms": HOUR_MS}
 BOTH_KEYS = {"dedup-key": ["fairness-key", "idempotency-key"]}
-
-
-@pytest.fixture
-def own(start_broker: Start) -> Iterator[Clients]:
-    """For the commands that change every queue of their broker."""
-    with Clients(start_broker("--shards=2")) as connected:
-        yield connected
 
 
 def report(broker: Broker, tenant: str) -> dict[str, Json]:
