@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::keys::hash::names_tenant;
 use tanda_model::manage::browse::Peeked;
-
 use tanda_model::settings::{QueueType, Setting, SettingValue};
 use tanda_model::{Content, DeliveryBatch, DeliveryItem, KeyPart, Millis};
 
@@ -139,6 +139,20 @@ impl FamilyHistory {
         let own = self.possible(queue, Layer::Queue, setting, since);
         let of_policy = self.possible(queue, Layer::Policy, setting, since);
         own.into_iter().chain(of_policy).flatten().collect()
+    }
+
+    /// Whether the source has always hashed this idempotency key in the same way. The tenants of a
+    /// queue from `CreateQueue` share their keys until its `dedup-key` is unset.
+    pub(crate) fn indexes(&self, key: &str) -> bool {
+        let source = &self.family.source;
+        let writes = || self.writes.iter().filter(|it| it.queue == *source);
+        let is_unset = |it: &Write| {
+            matches!(it.operation, Operation::Update(_)) && it.value(Setting::DedupKey).is_some()
+        };
+        let has_separated =
+            writes().any(|it| matches!(it.operation, Operation::Create)) && writes().any(is_unset);
+        self.given(source, Setting::DedupKey, 0).is_empty()
+            && (!has_separated || names_tenant(key.as_bytes()))
     }
 
     /// The ordering keys that came with a debounce that the source may have had from `since` on.

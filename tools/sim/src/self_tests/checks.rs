@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use tanda_engine::ReplicaDigest;
-use tanda_model::settings::{Setting, Values};
+use tanda_model::settings::{Changes, Setting, Values};
 use tanda_model::{DepartureReason, GroupId, MessageId, Millis, QueueId};
 
 use crate::cluster::ClusterCounts;
@@ -69,6 +69,24 @@ pub fn only_a_later_message_of_its_group_explains_a_debounced_one() {
     assert_eq!(check([1, 2].into()), Ok(()));
     assert!(check([0, 2].into()).is_err());
     assert!(check([2].into()).is_err());
+}
+
+pub fn only_separating_the_tenants_keys_excuses_a_key_that_finds_no_job() {
+    let unset = || Operation::Update(Changes(vec![(Setting::DedupKey, None)]));
+    let define = Operation::Define(Values::default());
+    for (operations, expected) in [
+        (vec![Operation::Create], [true, true]),
+        (vec![define, unset()], [true, true]),
+        (vec![Operation::Create, unset()], [false, true]),
+    ] {
+        let (family, _) = Family::draw(&mut Random::stream(0, "test"), "q", u64::MAX);
+        let operations = operations.into_iter().map(|it| ("q".to_owned(), it));
+        let history = FamilyHistory::after(family, operations.collect());
+        assert_eq!(
+            ["job", "1:j:0::job"].map(|it| history.indexes(it)),
+            expected
+        );
+    }
 }
 
 pub fn every_changeable_setting_is_drawn_with_valid_values() {

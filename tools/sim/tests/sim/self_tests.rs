@@ -25,6 +25,7 @@ tests! {
     amqp::an_unread_delivery_may_use_up_the_delivery_limit,
     checks::a_cluster_must_be_fair_only_to_messages_that_are_ready_when_the_drain_begins,
     checks::a_key_that_was_held_back_catches_up_once_and_by_32_turns_at_most,
+    checks::only_separating_the_tenants_keys_excuses_a_key_that_finds_no_job,
     checks::only_a_later_message_of_its_group_explains_a_debounced_one,
     checks::a_check_needs_both_a_count_and_a_share,
     checks::every_changeable_setting_is_drawn_with_valid_values,

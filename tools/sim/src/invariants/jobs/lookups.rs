@@ -3,7 +3,6 @@
 use tanda_model::keys::hash::names_tenant;
 use tanda_model::manage::browse::MessageState;
 use tanda_model::manage::messages::{Action, MessageReport, OnMessage, Selector};
-use tanda_model::settings::Setting;
 use tanda_model::{AdminCall, VhostId};
 
 use crate::failure::{Check, ensure};
@@ -44,11 +43,10 @@ pub(crate) fn when_listed(
     let sent = tag_of(message).and_then(|it| history.jobs.published.get(&it));
     let is_indexed = name == history.family.source
         && sent.is_some_and(|it| it.id == Some(message.id))
-        && message.redrives == 0
-        && history.given(&name, Setting::DedupKey, 0).is_empty();
+        && message.redrives == 0;
     let key = tag_of(message)
         .and_then(idempotency_key)
-        .filter(|_| is_indexed);
+        .filter(|it| is_indexed && history.indexes(it));
     let separates_tenants = listing.settings.definition.separates_tenants();
     let selector = match key {
         Some(key) if names_tenant(key.as_bytes()) || !separates_tenants => {
