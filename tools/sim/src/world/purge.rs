@@ -106,6 +106,8 @@ impl World {
             return Ok(());
         };
         let name = name.clone();
+        // A result that an earlier request has left unread keeps a full read cache for this long.
+        self.pass(100)?;
         let pending = self.counters(&name)?.depth;
         // Discard any earlier response.
         drop(self.hosts.operated_mut().take_http_response());
