@@ -443,17 +443,6 @@ impl Throttles {
         }
     }
 
-    /// Notes that another group uses a bucket.
-    pub(crate) fn on_used_elsewhere(&mut self, bucket: u32, now: Millis) {
-        if let Some(it) = self
-            .buckets
-            .live_mut(bucket)
-            .and_then(|it| it.tickets.as_mut())
-        {
-            (it.is_shared, it.used_at) = (true, now);
-        }
-    }
-
     /// The next throttle timer deadline.
     pub(crate) fn next_time(&self) -> Option<Millis> {
         let note = self.permits.log_due_at();

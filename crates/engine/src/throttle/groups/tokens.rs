@@ -249,6 +249,17 @@ impl Throttles {
         }
     }
 
+    /// Notes that another group uses a bucket.
+    pub(super) fn on_used_elsewhere(&mut self, bucket: u32, now: Millis) {
+        if let Some(it) = self
+            .buckets
+            .live_mut(bucket)
+            .and_then(|it| it.tickets.as_mut())
+        {
+            (it.is_shared, it.used_at) = (true, now);
+        }
+    }
+
     /// Sends the declarations with the next request, even if there are none.
     pub(crate) fn redeclare(&mut self) {
         if let Some(tokens) = &mut self.tokens {
