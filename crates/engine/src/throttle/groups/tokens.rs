@@ -41,9 +41,9 @@ pub(crate) struct Tokens {
     retry_at: Option<Millis>,
     /// The grantor may not know the present declarations.
     must_declare: bool,
-    /// The orders whose answers wait until it does.
+    /// The orders whose answers wait until the grantor has the declarations.
     held_orders: Vec<ReplyTo>,
-    /// How many of them precede the last request.
+    /// How many held orders precede the last request.
     held_before_request: usize,
     /// By name, the signatures with which other groups declare throttles.
     pub(crate) foreign: BTreeMap<String, Vec<Vec<KeyPart>>>,
